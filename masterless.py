@@ -137,10 +137,10 @@ APART = (
 )
 
 
-def _import_name(name: str) -> object:
+def _import_public_name(name: str) -> object:
     """Import a name of the public API."""
     if name == "__version__":
-        return _import_name("VERSION")
+        return _import_public_name("VERSION")
     if name == "MODULES":  # A name of an earlier release.
         from cluster.compat.shim import old_name
 
@@ -177,7 +177,7 @@ def _import_own_package(name: str) -> None:
 
 
 if not TYPE_CHECKING:  # A type checker would accept every misspelled name.
-    __getattr__ = _import_name
+    __getattr__ = _import_public_name
 
 
 def __dir__() -> list[str]:
@@ -187,7 +187,7 @@ def __dir__() -> list[str]:
 # --- Command-line entry point --------------------------------------------------------------------
 
 
-def _find_own_packages() -> None:
+def _put_own_packages_on_path() -> None:
     """Put `ROOT` first on the path if another module would hide one of its packages."""
     from importlib.machinery import PathFinder
 
@@ -201,7 +201,7 @@ def _find_own_packages() -> None:
             return
 
 
-def _cannot_import(error: ImportError) -> Never:
+def _exit_with_import_error(error: ImportError) -> Never:
     """Report a broken installation and exit. If demo.sh created the environment, rebuild it and
     retry instead.
     """
@@ -224,34 +224,35 @@ def _cannot_import(error: ImportError) -> Never:
 
 
 ADD = (
-    "tui.cli.commands.run:add",
-    "talk.learn.cli:add",
-    "talk.cli:add",
-    "tui.cli.commands.inspection:add",
+    "tui.cli.commands.run:add_launch_commands",
+    "talk.learn.cli:add_learn_command",
+    "talk.cli:add_talk_command",
+    "tui.cli.commands.inspection:add_inspection_commands",
     "tui.cli.commands.inspection:add_recording_commands",
     "tui.cli.commands.operate:add_rebalance_commands",
-    "tui.cli.commands.kv:add",
-    "tui.cli.commands.rooms:add",
-    "tui.cli.commands.flow:add",
+    "tui.cli.commands.kv:add_kv_command",
+    "tui.cli.commands.rooms:add_room_commands",
+    "tui.cli.commands.flow:add_flow_command",
     "tui.cli.commands.operate:add_fault_commands",
-    "tui.cli.commands.sim:add",
-    "tui.cli.mix.command:add",
-    "tui.cli.commands.compare:add",
+    "tui.cli.commands.sim:add_sim_command",
+    "tui.cli.mix.command:add_mix_command",
+    "tui.cli.commands.compare:add_compare_command",
     "tui.cli.commands.compare:add_pair_command",
-    "talk.cli:add_overlay",
-    "talk.site.cli:add",
+    "talk.cli:add_overlay_command",
+    "talk.site.cli:add_site_command",
     "tui.cli.commands.run:add_maelstrom_command",
-    "tui.cli.commands.guide:add",
+    "tui.cli.commands.guide:add_help_commands",
 )
 """Functions that register commands, in `--help` order. They are imported only until the requested
 command is found.
 """
 _ADD_OF_CLIENT_COMMAND = {
     **dict.fromkeys(
-        ("status", "members", "ring", "incidents"), ("tui.cli.commands.inspection:add",)
+        ("status", "members", "ring", "incidents"),
+        ("tui.cli.commands.inspection:add_inspection_commands",),
     ),
-    "kv": ("tui.cli.commands.kv:add",),
-    **dict.fromkeys(("rooms", "room"), ("tui.cli.commands.rooms:add",)),
+    "kv": ("tui.cli.commands.kv:add_kv_command",),
+    **dict.fromkeys(("rooms", "room"), ("tui.cli.commands.rooms:add_room_commands",)),
 }
 """Modules for the commands that scripts call often. These commands start faster by skipping the
 rest of `ADD`.
@@ -283,14 +284,14 @@ def main(argv: list[str] | None = None) -> int:
         _exit_silently_on_interrupt()
     import gc
 
-    _find_own_packages()
+    _put_own_packages_on_path()
     # Imports create little garbage, and collecting it takes 10% of the time. The dashboard and the
     # nodes set their own thresholds later.
     gc.set_threshold(200_000)
     try:
         return _run_command(argv)
     except ImportError as error:
-        _cannot_import(error)
+        _exit_with_import_error(error)
     finally:
         if argv is None and sys.argv[1:2] and sys.argv[1] in _ADD_OF_CLIENT_COMMAND:
             # The process exits next. Its last collections would take 15% of the time of `status`.
@@ -301,7 +302,7 @@ def _run_command(argv: list[str] | None) -> int:
     from tui.cli.errors import EXIT_FAILURE, EXIT_OK, INTERRUPTED, CommandError
     from tui.cli.interrupts import exit_on_interrupt, raise_on_interrupt
     from tui.cli.output import redirect_to_devnull, warn
-    from tui.cli.routes import run_through_route
+    from tui.cli.routes import run_with_tunnel
     from tui.terminal import enable_ascii_fallback
 
     # Replace closed standard streams with the null device, so that reads and writes don't fail.
@@ -317,7 +318,7 @@ def _run_command(argv: list[str] | None) -> int:
     try:
         args = parser(arguments, prog).parse_args(arguments)
         raise_on_interrupt()
-        return run_through_route(args.run, args)
+        return run_with_tunnel(args.run, args)
     except CommandError as error:
         exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
         warn(f"{prog}: {error}")

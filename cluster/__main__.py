@@ -19,10 +19,11 @@ from typing import TYPE_CHECKING, Final, NoReturn
 import msgspec
 from msgspec import Struct
 
+from cluster.errors import ExitStatus
 from cluster.runtime.option_checks import build_config, warn_if_unauthenticated
 from cluster.runtime.options import (
+    InvalidOptionsError,
     NodeOptions,
-    WrongCallError,
     add_arguments,
     options_from_args,
 )
@@ -30,13 +31,13 @@ from cluster.runtime.options import (
 if TYPE_CHECKING:
     from ssl import SSLContext
 
-    from cluster.api.access import Tokens
+    from cluster.api.access import AccessTokens
     from cluster.api.certificate import Certificate
     from cluster.config import Config
     from cluster.encryption import Keyring
     from cluster.runtime.driver import Driver
     from cluster.runtime.node_log import BoundedLogFile
-    from cluster.runtime.process import Ready, ShutdownRequests
+    from cluster.runtime.process import ShutdownRequests, StartedNode
     from cluster.runtime.rooms.host import RoomHost
     from cluster.runtime.storage.store import Store
 PREFIX: Final = "masterless: "  # verbatim
@@ -49,7 +50,7 @@ FINAL_FLUSH_S: Final = 0.2
 """Seconds that observers and peers get to receive the node's final messages before it exits."""
 
 
-def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
+def run_node(options: NodeOptions, *, json_errors: bool = False) -> ExitStatus:
     """Run one node until it stops, and return the exit status.
 
     A failure is reported on standard error. With `json_errors`, it is also printed on standard
@@ -57,16 +58,16 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     """
     from cluster.runtime.process import (
         die_with_parent,
+        disable_gc_and_ca_loading,
         new_event_loop,
-        prepare_fast_imports,
         run,
     )
 
-    prepare_fast_imports()
+    disable_gc_and_ca_loading()
     from msgspec.structs import replace
 
     from cluster.runtime.network.addresses import BindError
-    from cluster.runtime.node_log import LOG, node_log
+    from cluster.runtime.node_log import LOG, configure_logging
     from cluster.runtime.storage.datadir import StoreError
     from cluster.runtime.system import raise_open_file_limit
 
@@ -76,20 +77,20 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     try:
         config = build_config(options)
         absolute_options = replace(options, data=str(Path(options.data).absolute()))
-        with node_log(options.name, _open_log_file(options.log)):
+        with configure_logging(options.name, _open_log_file(options.log)):
             try:
                 return run(
-                    _run_with_rooms(absolute_options, config, json_errors=json_errors),
+                    _run_with_room_worker(absolute_options, config, json_errors=json_errors),
                     new_event_loop,
                 )
-            except (WrongCallError, BindError, StoreError) as error:
+            except (InvalidOptionsError, BindError, StoreError) as error:
                 LOG.info("failed to start: %s", error)
                 raise
-    except (WrongCallError, BindError, StoreError) as error:
+    except (InvalidOptionsError, BindError, StoreError) as error:
         print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
         if json_errors:
             _print_failure(error.kind, str(error))
-        return 2 if isinstance(error, WrongCallError) else 1
+        return 2 if isinstance(error, InvalidOptionsError) else 1
 
 
 def _open_log_file(path: str) -> BoundedLogFile | None:
@@ -98,7 +99,7 @@ def _open_log_file(path: str) -> BoundedLogFile | None:
     try:
         return BoundedLogFile(path) if path else None
     except OSError as error:
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"cannot open log file {path}: {error.strerror or error}.", kind="bad-log-file"
         ) from None
 
@@ -107,7 +108,7 @@ class _Security(Struct, frozen=True):
     """The node's keyring, access tokens and TLS certificate. Each is None if it isn't configured."""
 
     keyring: Keyring | None
-    tokens: Tokens | None
+    tokens: AccessTokens | None
     certificate: Certificate | None
 
     @property
@@ -132,15 +133,15 @@ def _load_security(options: NodeOptions) -> _Security:
 
             keyring = Keyring(Path(options.secret_file))
         if options.token_file:
-            from cluster.api.access import Tokens
+            from cluster.api.access import AccessTokens
 
-            tokens = Tokens(Path(options.token_file))
+            tokens = AccessTokens(Path(options.token_file))
         if options.tls_cert:
             from cluster.api.certificate import Certificate
 
             certificate = Certificate(Path(options.tls_cert), Path(options.tls_key))
     except SecretError as error:
-        raise WrongCallError(str(error), kind=error.kind) from None
+        raise InvalidOptionsError(str(error), kind=error.kind) from None
     return _Security(keyring, tokens, certificate)
 
 
@@ -150,16 +151,18 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
     A directory that was once rejected as outdated stays rejected, unless the user passes
     `--restored`.
     """
-    from cluster.runtime.storage.datadir import unmark_stale_copy
+    from cluster.runtime.storage.datadir import unmark_directory_stale
     from cluster.runtime.storage.store import Store
 
     data = Path(options.data)
     if options.restored:
-        unmark_stale_copy(data)
+        unmark_directory_stale(data)
     return Store(data, options.name, options.cluster, config.ring.partitions)
 
 
-async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: bool) -> int:
+async def _run_with_room_worker(
+    options: NodeOptions, config: Config, *, json_errors: bool
+) -> ExitStatus:
     """Run the node. If a file with application code was given (`--rooms`), also start a worker
     process to run that code.
     """
@@ -171,17 +174,17 @@ async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: 
 
     rooms = RoomHost(Path(options.rooms))
     try:
-        await rooms.load()
+        await rooms.load_rooms_file()
         return await _run_until_shutdown(options, config, json_errors=json_errors, rooms=rooms)
     except RoomFileError as error:
-        raise WrongCallError(f"--rooms {options.rooms}: {error}.", kind=error.kind) from None
+        raise InvalidOptionsError(f"--rooms {options.rooms}: {error}.", kind=error.kind) from None
     finally:
         await rooms.close()
 
 
 async def _run_until_shutdown(
     options: NodeOptions, config: Config, *, json_errors: bool, rooms: RoomHost | None = None
-) -> int:
+) -> ExitStatus:
     """Bind the sockets, start the node, run it until shutdown and return the exit status."""
     import asyncio
 
@@ -191,12 +194,12 @@ async def _run_until_shutdown(
     from cluster.runtime.driver import Driver
     from cluster.runtime.network import addresses
     from cluster.runtime.network.names import (
-        advertised_names,
+        build_advertised_addresses,
         resolve_own_addresses,
         watch_dns_changes,
     )
     from cluster.runtime.node_log import LOG, run_operator_log
-    from cluster.runtime.process import Ready, ShutdownRequests
+    from cluster.runtime.process import ShutdownRequests, StartedNode
     from cluster.values.members import NodeId
 
     name, security = NodeId(options.name), _load_security(options)
@@ -209,7 +212,9 @@ async def _run_until_shutdown(
         store = _open_store(options, config)
         cleanup.callback(store.close)
         bound = addresses.bound_address(udp), addresses.bound_address(listener)
-        names = advertised_names(*bound, options.advertise, options.advertise_window, options.join)
+        names = build_advertised_addresses(
+            *bound, options.advertise, options.advertise_window, options.join
+        )
         resolved = await resolve_own_addresses(names, LOG.warning)
         gossip, http_address = resolved.gossip, resolved.http_address
         faults = seeded_random(options.seed, name, "faults")
@@ -232,17 +237,17 @@ async def _run_until_shutdown(
     ]
     boot_id, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
     joins, commits = bool(options.join), store.commit_count
-    driver.feed(
+    driver.handle_inputs(
         Booted(resolved.seeds, os.getpid(), boot_id, last_epoch, joins, commits, options.restored)
     )
-    ready = Ready(name, os.getpid(), gossip, http_address, options.data)
+    ready = StartedNode(name, os.getpid(), gossip, http_address, options.data)
     warn_if_unauthenticated(options)
     shutdown.finish_startup(exit_on_eof=options.stdin_guard)
-    _print_ready(ready)
-    if not names.all_numeric:
+    _print_ready_message(ready)
+    if not names.are_all_ip_addresses:
         tasks += [asyncio.create_task(watch_dns_changes(names, resolved, driver.on_dns_changed))]
     exit_status = await _wait_for_shutdown(
-        driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
+        driver, shutdown, config, leave_cluster=not options.keep_places, json_errors=json_errors
     )
     await driver.close_event_streams(FINAL_FLUSH_S)
     for task in tasks:
@@ -252,15 +257,15 @@ async def _run_until_shutdown(
     return exit_status
 
 
-def _print_failure(kind: str, message: str) -> None:
+def _print_failure(error_code: str, message: str) -> None:
     """Print a `NodeFailure` on standard output."""
     from cluster.runtime.process import NodeFailure
 
     detail = message.encode(errors="backslashreplace").decode()  # A path can contain surrogates.
-    print(msgspec.json.encode(NodeFailure(kind, detail)).decode(), flush=True)  # noqa: T201
+    print(msgspec.json.encode(NodeFailure(error_code, detail)).decode(), flush=True)  # noqa: T201
 
 
-def _print_ready(ready: Ready) -> None:
+def _print_ready_message(ready: StartedNode) -> None:
     """Print the node's addresses as one line of JSON on standard output, to signal that it is
     ready.
     """
@@ -278,11 +283,16 @@ def _log_start(options: NodeOptions, gossip_address: str, http_address: str) -> 
 
 
 async def _wait_for_shutdown(
-    driver: Driver, shutdown: ShutdownRequests, config: Config, *, leaves: bool, json_errors: bool
-) -> int:
+    driver: Driver,
+    shutdown: ShutdownRequests,
+    config: Config,
+    *,
+    leave_cluster: bool,
+    json_errors: bool,
+) -> ExitStatus:
     """Wait until the node halts or a shutdown is requested, and return the exit status.
 
-    If `leaves` is true, a signal makes the node leave the cluster gracefully before it stops.
+    If `leave_cluster` is true, a signal makes the node leave the cluster gracefully before it stops.
     """
     import asyncio
 
@@ -295,7 +305,7 @@ async def _wait_for_shutdown(
         pass
     elif shutdown.reason.result() == "stdin":
         reason = "standard input was closed"
-    elif not leaves:
+    elif not leave_cluster:
         reason = (
             f"received {shutdown.reason.result()}; not leaving the cluster because of --no-leave"
         )
@@ -317,16 +327,16 @@ async def _wait_for_shutdown(
     return 1 if halt.failed else 0
 
 
-def seeded_random(seed: int | None, name: str, purpose: str) -> Random:
+def seeded_random(seed: int | None, node_name: str, purpose: str) -> Random:
     """Return a random generator for one node and one purpose.
 
     Each purpose has a separate generator, so that drawing from one generator doesn't affect the
     others.
     """
-    return Random() if seed is None else Random(f"{seed}/{name}/{purpose}")
+    return Random() if seed is None else Random(f"{seed}/{node_name}/{purpose}")
 
 
-def main() -> int:
+def main() -> ExitStatus:
     from cluster.option_parser import OptionParser
 
     class Parser(OptionParser):

@@ -71,7 +71,7 @@ class Secret:
         info = b"masterless " + purpose
         return HKDF(SHA256(), length, salt or None, info).derive(self._secret)
 
-    def cipher(self, purpose: bytes, salt: bytes) -> AESGCM:
+    def derive_cipher(self, purpose: bytes, salt: bytes) -> AESGCM:
         return AESGCM(self._derive_key(purpose, salt, KEY_BYTES))
 
 
@@ -87,7 +87,7 @@ class Keyring:
         The first is true if `clear` is the first entry of the file, and the second if `clear` is
         any entry.
         """
-        self.secrets = self._read()
+        self.secrets = self._read_secrets()
         self._unreadable = False
         """Whether the last attempt to read the file failed, for example for lack of file
         descriptors.
@@ -111,7 +111,7 @@ class Keyring:
             return False
         before = self._fingerprint()
         try:
-            self.secrets = self._read()
+            self.secrets = self._read_secrets()
         except SecretError as error:
             self._unreadable = error.kind == "file-unreadable"
             if changed:
@@ -123,7 +123,7 @@ class Keyring:
     def _fingerprint(self) -> tuple[object, ...]:
         return (self.sends_clear, self.accepts_clear, *(secret.id for secret in self.secrets))
 
-    def _read(self) -> tuple[Secret, ...]:
+    def _read_secrets(self) -> tuple[Secret, ...]:
         lines, path = self._file.lines(), self._file.path
         secrets = [line for line in lines if line != CLEAR]
         command = f"openssl rand -base64 32 > {path}"  # verbatim
@@ -152,7 +152,7 @@ class Keyring:
         return DatagramCipher(self, send, name)
 
     def link(self, send: Callable[[bytes], None], *, dialled: bool) -> StreamCipher:
-        return StreamCipher(self, send, dialled=dialled)
+        return StreamCipher(self, send, is_initiator=dialled)
 
 
 def _nonce(counter: int) -> bytes:
@@ -180,11 +180,11 @@ FIRST_COUNTER: Final = 2**63
 
 
 @lru_cache(maxsize=PEERS_MAX)
-def _receiver_id(boot_id: bytes, name: str) -> bytes:
+def _receiver_id(boot_id: bytes, node_name: str) -> bytes:
     """Return the header field that addresses one boot of a node. If the name is empty, the field
     addresses that boot regardless of the node's name.
     """
-    return sha256(boot_id + name.encode()).digest()[:BOOT_BYTES] if name else boot_id
+    return sha256(boot_id + node_name.encode()).digest()[:BOOT_BYTES] if node_name else boot_id
 
 
 class DecryptionSession:
@@ -237,12 +237,12 @@ class _PeerCipherState:
 
 
 class DatagramCipher:
-    """Encryption and decryption of the datagrams of the node `name`."""
+    """Encryption and decryption of the datagrams of the node `node_name`."""
 
     def __init__(
-        self, keyring: Keyring, send: Callable[[bytes, SocketAddress], None], name: str = ""
+        self, keyring: Keyring, send: Callable[[bytes, SocketAddress], None], node_name: str = ""
     ) -> None:
-        self._name = name
+        self._name = node_name
         self._keyring = keyring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
@@ -254,14 +254,14 @@ class DatagramCipher:
         self._peers: dict[SocketAddress, _PeerCipherState] = {}
         self._responses_sent = 0
 
-    def refresh(self, *, changed: bool) -> None:
+    def run_maintenance(self, *, secrets_changed: bool) -> None:
         """Perform periodic maintenance. This resets the rate limit for sending this node's boot ID
         to peers.
 
-        If `changed` is true, the secrets have changed, so all encryption sessions are reset too.
+        If `secrets_changed` is true, the secrets have changed, so all encryption sessions are reset too.
         """
         self._responses_sent = 0
-        if changed:
+        if secrets_changed:
             self._reset_sessions()
             for peer in self._peers.values():
                 peer.secret = None
@@ -276,7 +276,7 @@ class DatagramCipher:
         receiver = _receiver_id(peer.boot, recipient) if peer.checks_name else peer.boot
         return self._encrypt(secret, receiver, data)
 
-    def open(self, data: bytes, address: SocketAddress) -> bytes | None:
+    def decrypt(self, data: bytes, address: SocketAddress) -> bytes | None:
         """Decrypt a datagram, or return None if it only announces a boot ID or is meant for another
         boot or node.
 
@@ -293,7 +293,9 @@ class DatagramCipher:
         if secret is None:
             self._send_boot_id(data, address, self._keyring.first, sender)
             raise SealError(_OTHER_SECRET, "other-secret")
-        cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
+        cipher = (
+            session.cipher if session is not None else secret.derive_cipher(b"datagram", sender)
+        )
         header, sealed = data[: _HEADER.size], data[_HEADER.size :]
         try:
             plaintext = cipher.decrypt(_nonce(counter), sealed, header)
@@ -328,10 +330,12 @@ class DatagramCipher:
                 peer.last = None
                 self._send(sealed, address)
 
-    def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> DecryptionSession:
+    def _start_session(
+        self, secret_id: bytes, sender_boot_id: bytes, cipher: AESGCM
+    ) -> DecryptionSession:
         if len(self._sessions) >= SESSIONS_MAX:
             self._reset_sessions()
-        session = self._sessions[secret_id, sender] = DecryptionSession(cipher)
+        session = self._sessions[secret_id, sender_boot_id] = DecryptionSession(cipher)
         return session
 
     def _reset_sessions(self) -> None:
@@ -343,16 +347,16 @@ class DatagramCipher:
         self._sessions.clear()
 
     def _send_boot_id(
-        self, data: bytes, address: SocketAddress, secret: Secret, sender: bytes
+        self, received: bytes, address: SocketAddress, secret: Secret, peer_boot_id: bytes
     ) -> None:
         """Send a peer this node's boot ID and secret ID, which the peer needs to encrypt datagrams
         for this node.
 
-        Nothing is sent if the received datagram, `data`, is itself such a notice.
+        Nothing is sent if the received datagram, `received`, is itself such a notice.
         """
         self._responses_sent += 1
-        if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
-            self._send(self._encrypt(secret, sender, b""), address)
+        if len(received) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
+            self._send(self._encrypt(secret, peer_boot_id, b""), address)
 
     def _get_peer(self, address: SocketAddress) -> _PeerCipherState:
         peer = self._peers.get(address)
@@ -362,12 +366,12 @@ class DatagramCipher:
             peer = self._peers[address] = _PeerCipherState()
         return peer
 
-    def _encrypt(self, secret: Secret, receiver: bytes, data: bytes) -> bytes:
+    def _encrypt(self, secret: Secret, receiver_id: bytes, data: bytes) -> bytes:
         cipher = self._ciphers.get(secret.id)
         if cipher is None:
-            cipher = self._ciphers[secret.id] = secret.cipher(b"datagram", self._boot)
+            cipher = self._ciphers[secret.id] = secret.derive_cipher(b"datagram", self._boot)
         self._counter += 1
-        header = _HEADER.pack(DATAGRAM_MARK, secret.id, self._boot, receiver, self._counter)
+        header = _HEADER.pack(DATAGRAM_MARK, secret.id, self._boot, receiver_id, self._counter)
         return header + cipher.encrypt(_nonce(self._counter), data, header)
 
 
@@ -386,10 +390,12 @@ peer can make a node buffer.
 class StreamCipher:
     """Encryption and decryption for one end of a stream connection."""
 
-    def __init__(self, keyring: Keyring, send: Callable[[bytes], None], *, dialled: bool) -> None:
+    def __init__(
+        self, keyring: Keyring, send: Callable[[bytes], None], *, is_initiator: bool
+    ) -> None:
         self._keyring = keyring
         self._send = send
-        self._dialled = dialled
+        self._dialled = is_initiator
         self._greeting = b""
         """The handshake message that this end sent."""
         self._peer_greeting = b""
@@ -407,18 +413,18 @@ class StreamCipher:
         return self._clear or self._send_cipher is not None
 
     @property
-    def encrypted(self) -> bool:
+    def is_encrypted(self) -> bool:
         """Whether the handshake has produced keys."""
         return self._send_cipher is not None
 
     @property
-    def revoked(self) -> bool:
+    def is_secret_revoked(self) -> bool:
         """Whether the connection's secret has been removed from the secret file."""
         if self._clear:
             return not self._keyring.accepts_clear
         return self._secret is not None and self._keyring.find(self._secret.id) is None
 
-    def begin(self) -> None:
+    def start_handshake(self) -> None:
         """Start the handshake if this end initiated the connection."""
         if self._dialled and self._keyring.sends_clear:
             self._clear = True
@@ -443,20 +449,20 @@ class StreamCipher:
             [self.encrypt(data[offset : offset + RECORD_BYTES_MAX]) for offset in starts]
         )
 
-    def open(self, data: bytes) -> bytes:
+    def decrypt(self, data: bytes) -> bytes:
         """Decrypt received bytes and return the plaintext of all complete records.
 
         Raise `SealError` if the handshake or authentication fails.
         """
         if self._receive_cipher is None and not self._clear:
-            data = self._read_handshake(data)
+            data = self._strip_handshake(data)
         if self._clear:
             return data
         cipher = self._receive_cipher
         if not data or cipher is None:
             return b""
         try:
-            if self._records.empty and int.from_bytes(data[:4], "big") == len(data) - 4:
+            if self._records.is_empty and int.from_bytes(data[:4], "big") == len(data) - 4:
                 # The data is usually exactly one record, and this path handles it in half the time.
                 self._opened += 1
                 return cipher.decrypt(self._opened.to_bytes(12, "big"), data[4:], None)
@@ -470,7 +476,7 @@ class StreamCipher:
             raise SealError(_DAMAGED, "damaged") from None
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
-    def _read_handshake(self, data: bytes) -> bytes:
+    def _strip_handshake(self, data: bytes) -> bytes:
         """Process the peer's handshake message, and return the bytes that follow it."""
         received = self._peer_greeting + data
         size = REPLY_BYTES if self._dialled else CALL_BYTES
@@ -494,8 +500,8 @@ class StreamCipher:
             self._greeting = GREETING + os.urandom(NUMBER_BYTES) + secret.id
             self._send(self._greeting)
         transcript = self._greeting + greeting if self._dialled else greeting + self._greeting
-        initiator_cipher = secret.cipher(b"dialled", transcript)
-        acceptor_cipher = secret.cipher(b"accepted", transcript)
+        initiator_cipher = secret.derive_cipher(b"dialled", transcript)
+        acceptor_cipher = secret.derive_cipher(b"accepted", transcript)
         self._secret = secret
         self._send_cipher = initiator_cipher if self._dialled else acceptor_cipher
         self._receive_cipher = acceptor_cipher if self._dialled else initiator_cipher

@@ -301,7 +301,7 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
     """A stable code that refines `reason`, such as a `cluster.wire.SealErrorCode`. It may be empty."""
 
     @property
-    def other_secret(self) -> bool:
+    def is_secret_mismatch(self) -> bool:
         """Whether the message was dropped because the two nodes have different secrets.
 
         The result is also true if only one node has a secret. It is false for corrupt and replayed
@@ -321,7 +321,7 @@ def _is_legacy_corruption_detail(detail: str) -> bool:
 
 # --- membership ----------------------------------------------------------------------------------
 
-Via = Literal["probe", "gossip", "pushpull", "timer", "operator", "self", "boot"]
+UpdateSource = Literal["probe", "gossip", "pushpull", "timer", "operator", "self", "boot"]
 SuspicionEvidence = Literal["silent", "refused"]
 HealthReason = Literal["answered", "failed", "unheard", "refuted", "late"]
 """The reason that a node's local health score changed.
@@ -380,7 +380,7 @@ class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
 
     claim: Claim
     old: MemberState | None
-    via: Via
+    via: UpdateSource
     reporter: NodeId = msgspec.field(name="teller")
     """The node that reported the change, which may be this node."""
 
@@ -1082,7 +1082,7 @@ class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):
 
     room: str
     keep: str
-    """The room's durability mode (`cluster.values.rooms.Keep`)."""
+    """The room's durability mode (`cluster.values.rooms.Durability`)."""
     acknowledged: int
     """Number of answers that the room had acknowledged to this client."""
     held: int

@@ -14,7 +14,7 @@ from typing import Final, get_args
 from cluster.config import Config
 from cluster.facts import DropReason
 from cluster.inputs import Received, Rejected
-from cluster.membership.founders import format_voter_options
+from cluster.membership.founders import format_founders_flags
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import ViewExchange
 from cluster.membership.membership import Membership
@@ -88,7 +88,7 @@ _PolicyMessage = Relay | PolicyMessage
 _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
-def _has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
+def _sender_has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
     """Return whether the sender now runs with a new data directory. This lets a member return after
     an operator has declared it permanently lost.
     """
@@ -131,9 +131,9 @@ class Inbox:
             self._report_drop("foreign", packet.sender or event.source, refusal, "other-cluster")
             return
         sender, body = packet.sender, packet.body
-        if type(body) is PushPull and members.founders.has_other_voters(body):
-            peer_founders = format_voter_options(body.founders or ())
-            detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_voter_options(members.founders.names)}"
+        if type(body) is PushPull and members.founders.differs_from_peer(body):
+            peer_founders = format_founders_flags(body.founders or ())
+            detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_founders_flags(members.founders.names)}"
             self._report_drop("foreign", sender, detail, "founders-differ")
             self.view_exchange.reject_voter_mismatch(packet, body, event.source)
             return
@@ -153,11 +153,11 @@ class Inbox:
         if (
             sender_claim is not None
             and not alive
-            and sender_claim.forgotten
-            and not _has_new_disk(packet, sender_claim)
+            and sender_claim.is_forcibly_removed
+            and not _sender_has_new_disk(packet, sender_claim)
         ):
             self._report_drop("foreign", sender, f"{sender} was forgotten", "forgotten")
-            self.view_exchange.notify_forgotten(packet, sender_claim, event.source)
+            self.view_exchange.notify_permanently_removed(packet, sender_claim, event.source)
             return
         if sender:
             members.record_contact(sender, packet.epoch)
@@ -169,7 +169,7 @@ class Inbox:
             MESSAGE_HANDLERS[type(body)](self, event, body)
             return
         for message in body.messages:
-            out.set_causes(())
+            out.swap_causes(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
 
     def _report_drop(self, reason: DropReason, peer: str, detail: str, code: str) -> None:
@@ -201,7 +201,10 @@ class Inbox:
             # A write that a leaving node accepted would be lost.
             self._acknowledge_write(sender, number, f"{self.out.name} is leaving", traced, key)
             return
-        if number > 0 and (fence := self.replica.find_fence(partition, key, versions)).number:
+        if (
+            number > 0
+            and (fence := self.replica.find_blocking_token(partition, key, versions)).number
+        ):
             reason = format_fence_error(fence, self.out.name)
             self._acknowledge_write(sender, number, reason, traced, key, fence.number)
             return
@@ -238,7 +241,9 @@ class Inbox:
     def _on_replica_read_response(self, event: Received, body: ReplicaValue) -> None:
         reads = self.coordinator.reads
         sender = event.packet.sender
-        reads.value(body.number, sender, body.versions, receiving=body.receiving, owner=body.owner)
+        reads.on_replica_response(
+            body.number, sender, body.versions, receiving=body.receiving, owner=body.owner
+        )
 
     def _validate_replica_request(self, partition: int, key: bytes, sender: NodeId) -> bool:
         """Return whether a replica request is valid, and report it as rejected if it isn't."""
@@ -249,22 +254,30 @@ class Inbox:
         return False
 
     def _acknowledge_write(
-        self, sender: NodeId, number: int, error: str, traced: bool, key: bytes, fence: int = 0
+        self,
+        sender: NodeId,
+        request_id: int,
+        error: str,
+        traced: bool,
+        key: bytes,
+        fencing_token: int = 0,
     ) -> None:
-        if number == 0:
+        if request_id == 0:
             return  # Read repairs aren't acknowledged.
-        self.members.send(sender, ReplicaWritten(number, error, fence), traced=traced, key=key)
+        self.members.send(
+            sender, ReplicaWritten(request_id, error, fencing_token), traced=traced, key=key
+        )
 
     def _on_peer_message(self, event: Received, body: _PeerMessage) -> None:
         sender = event.packet.sender
         match body:
             case Forward(number, request):
                 if sender in self.members.claims:
-                    self.coordinator.request(ReplyTo(node=sender, number=number), request)
+                    self.coordinator.handle_request(ReplyTo(node=sender, number=number), request)
             case Forwarded(number, response):
                 self.coordinator.writes.on_forward_response(number, response, sender)
             case Fetch() as fetch:
-                self.transfers.source.serve(fetch, sender)
+                self.transfers.source.send_page(fetch, sender)
             case FetchPage() as page:
                 self.transfers.on_page(page, sender)
             case DrainAsk() as drain_request:
@@ -300,7 +313,7 @@ class Inbox:
             return
         if isinstance(body, Relay):
             reply_to = ReplyTo(node=sender, number=body.number, relayed=True)
-            self.coordinator.request(reply_to, body.request)
+            self.coordinator.handle_request(reply_to, body.request)
         else:
             self.coordinator.policy.on_message(body, sender)
 
@@ -330,7 +343,7 @@ class Inbox:
             case BroadcastDigest() as digest:
                 self.topics.on_digest(digest, sender)
             case SubscriberMessage() as message:
-                self.topics.subscribers.on_deliver(message, sender, event.packet.epoch)
+                self.topics.subscribers.on_direct_message(message, sender, event.packet.epoch)
             case SubscribersAsk() as request:
                 self.topics.census.on_count_request(request, sender)
             case SubscribersAnswer() as response:
@@ -340,11 +353,11 @@ class Inbox:
         sender = event.packet.sender
         match body:
             case TreeRoots() as roots:
-                self.antientropy.on_roots(roots, sender)
+                self.antientropy.on_root_hashes(roots, sender)
             case TreeLeaves() as leaves:
-                self.antientropy.on_leaves(leaves, sender)
+                self.antientropy.on_leaf_hashes(leaves, sender)
             case LeafKeys() as keys:
-                self.antientropy.on_keys(keys, sender)
+                self.antientropy.on_leaf_keys(keys, sender)
             case LeafRecords() as records:
                 self.antientropy.on_records(records, sender)
             case LeafPush() as push:

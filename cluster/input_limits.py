@@ -34,8 +34,8 @@ InputLimitKind = Literal["too-large", "timeout", "not-regular", "bad-path"]
 class InputLimitError(OSError, ValueError):
     """An input exceeds a limit. As in any `OSError`, `strerror` is the reason without the file name."""
 
-    def __init__(self, name: str, reason: str, kind: InputLimitKind) -> None:
-        super().__init__(errno.EINVAL, reason, name)
+    def __init__(self, file_name: str, reason: str, kind: InputLimitKind) -> None:
+        super().__init__(errno.EINVAL, reason, file_name)
         self.kind: InputLimitKind = kind
 
     def __str__(self) -> str:
@@ -67,13 +67,13 @@ def read_file(path: str | os.PathLike[str], bytes_max: int) -> bytes:
     raise _make_size_error(name, bytes_max)
 
 
-def read_stream(stream: IO[bytes], name: str, bytes_max: int) -> bytes:
+def read_stream(stream: IO[bytes], stream_name: str, bytes_max: int) -> bytes:
     """Read a blocking stream to its end, without a timeout. Raise `InputLimitError` if it is too
     large.
     """
     data = stream.read(bytes_max + 1)
     if len(data) > bytes_max:
-        raise _make_size_error(name, bytes_max)
+        raise _make_size_error(stream_name, bytes_max)
     return data
 
 
@@ -97,17 +97,19 @@ def _validate_path(path: str | os.PathLike[str]) -> str:
     return name
 
 
-def _wait_for_data(descriptor: int, name: str, deadline: float) -> None:
+def _wait_for_data(descriptor: int, file_name: str, deadline_s: float) -> None:
     poller = select.poll()
     poller.register(descriptor, select.POLLIN)
-    remaining_s = deadline - monotonic()
+    remaining_s = deadline_s - monotonic()
     if remaining_s <= 0 or not poller.poll(remaining_s * 1_000):
         reason = f"the pipe or device didn't reach its end within {PIPE_TIMEOUT_S} seconds"
-        raise InputLimitError(name, reason, "timeout")
+        raise InputLimitError(file_name, reason, "timeout")
 
 
-def _make_size_error(name: str, bytes_max: int) -> InputLimitError:
-    return InputLimitError(name, f"it is larger than the limit of {bytes_max:,} bytes", "too-large")
+def _make_size_error(file_name: str, bytes_max: int) -> InputLimitError:
+    return InputLimitError(
+        file_name, f"it is larger than the limit of {bytes_max:,} bytes", "too-large"
+    )
 
 
 def parse_json(document: bytes | str) -> Any:

@@ -19,9 +19,11 @@ def check_json_depth(document: str, depth_max: int = JSON_DEPTH_MAX) -> None:
             raise ValueError(f"the JSON is nested more than {depth_max} levels deep")
 
 
-def exceeds_nesting_depth(structure: str, depth_max: int) -> bool:
+def exceeds_nesting_depth(json_without_strings: str, depth_max: int) -> bool:
     """Return whether brackets and braces are nested more than `depth_max` levels deep. The caller
     must first remove all string literals from the text.
     """
-    steps = (1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", structure))
+    steps = (
+        1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", json_without_strings)
+    )
     return any(depth > depth_max for depth in accumulate(steps))

@@ -26,7 +26,7 @@ from cluster.values.members import (
 )
 from cluster.values.pipelines import FlowEntry, FlowName
 from cluster.values.receipts import Receipts, WriteId
-from cluster.values.rooms import NO_TOKEN, BehaviourName, Keep, RoomName, Token
+from cluster.values.rooms import NO_TOKEN, BehaviourName, Durability, RoomName, Token
 from cluster.values.snapshot import RoomRow
 from cluster.values.versions import ClientContext, Context, Versions
 
@@ -295,7 +295,7 @@ class Refusal(Struct, frozen=True, array_like=True, tag=25):
     detail: str
     fence: Count = 0
     """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
-    this field, so read it through `cluster.values.rooms.read_fence`."""
+    this field, so read it through `cluster.values.rooms.blocking_token_number`."""
 
 
 class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
@@ -312,7 +312,7 @@ class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
     message: bytes = b""
     behaviour: BehaviourName = "quiz"
     """The kind of room that `open` creates."""
-    keep: Keep = "checkpoint"
+    keep: Durability = "checkpoint"
     again: bool = False
     """Whether the request is idempotent, so that it may be retried on another node if its outcome
     is unknown.
@@ -381,7 +381,7 @@ class ReplicaWritten(Struct, frozen=True, array_like=True, gc=False, tag=7):
     refused: str = ""
     fence: Count = 0
     """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
-    this field, so read it through `cluster.values.rooms.read_fence`."""
+    this field, so read it through `cluster.values.rooms.blocking_token_number`."""
 
 
 REPAIR_NUMBERS: Final = -(2**60)
@@ -833,7 +833,7 @@ class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
 
     room: RoomName
     behaviour: BehaviourName
-    keep: Keep
+    keep: Durability
     token: Token
     argument: bytes
     state: bytes

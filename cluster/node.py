@@ -117,14 +117,16 @@ class Node:
         cache = self._records = records = RecordCache(records)
         out.on_writes = cache.apply_writes
         members = self.members = Membership(out, config.membership, gossip, http_address)
-        out.piggyback = lambda free_bytes: members.rumours.take(free_bytes, len(members.claims))
+        out.piggyback = lambda free_bytes: members.rumours.take_updates(
+            free_bytes, len(members.claims)
+        )
         placement = self.placement = Placement(out, config, members)
         hints = self.hints = Hints(out, config.data, members, placement, records)
         self.reaped_keys = ReapedKeys(out, config.reap, records)
         archive = ReceiptArchive(config.data.archived_receipts_max)
         replica = self.replica = Replica(out, records, placement, hints, self.reaped_keys, archive)
         self.coordinator = Coordinator(out, config.data, config.ring, members, placement, replica)
-        self.policy = self.coordinator.policy = create_policy(
+        self.policy = self.coordinator.policy = create_architecture_policy(
             out, members, self.coordinator, records, rng
         )
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
@@ -209,7 +211,7 @@ class Node:
     def handle(self, event: Input, now: int) -> list[Effect]:
         """Process one input at the time `now`, in microseconds, and return the effects to perform."""
         out = self._out
-        out.start_input(now)
+        out.begin_handling_input(now)
         if self._records.held:
             self._records.clear()
         self._input_handlers[type(event)](event)
@@ -223,7 +225,7 @@ class Node:
         return effects
 
     def _connect_membership_callbacks(self) -> None:
-        self.members.on_ring_changed = self.placement.members_changed
+        self.members.on_ring_changed = self.placement.schedule_ring_rebuild
         self.members.on_alive = self._on_member_alive
         self.members.on_removed = self._mark_partitions_incomplete
         self.members.on_forgotten = self._save_state
@@ -240,7 +242,7 @@ class Node:
             LinkClosed: self._on_link_closed,
             ProcessMeasured: self._on_process_measured,
             Booted: self._boot,
-            NamesChanged: self._on_names_changed,
+            NamesChanged: self._on_dns_changed,
             Rejected: self._report.count_dropped_packet,
             PersistRefused: self._on_persist_refused,
             CorruptionFound: self._on_corruption_found,
@@ -261,7 +263,7 @@ class Node:
     def _on_persist_refused(self, event: PersistRefused) -> None:
         self._report.set_disk_error(event.reason, event)
         self._out.emit(PersistFailed(event.reason, event.disk_full, event.disk_cause))
-        self.replica.retire_version_actors()
+        self.replica.retire_writer_ids()
         self._out.on_persist_failed(event.token, event.reason)
         self.trees.invalidate_all()
         self.reaper.rescan_all()
@@ -296,8 +298,8 @@ class Node:
 
     def _boot(self, event: Booted) -> None:
         out = self._out
-        self._report.boot(event.pid)
-        if not self.members.founders.verify_disk(self._records):
+        self._report.record_start(event.pid)
+        if not self.members.founders.verify_saved_voters(self._records):
             return
         disks = self.members.disks
         disks.commits = disks.commits_at_boot = event.commits
@@ -325,12 +327,12 @@ class Node:
         disks.may_be_older_copy = not new_disk
         self.members.set_disk_epoch(self._load_disk_epoch(is_new_disk=new_disk))
         if state is not None:
-            self.members.restore(state.claims)
-        self.identity.boot(event, self._records)
+            self.members.restore_members(state.claims)
+        self.identity.load_or_create(event, self._records)
         if state is not None:
-            self.placement.restore(state.ring)
+            self.placement.restore_ring(state.ring)
             # If this node left before the restart, the saved ring excludes it and must be updated.
-            self.placement.members_changed()
+            self.placement.schedule_ring_rebuild()
             self.view_exchange.announce_restart()
             self.transfers.restore(state.complete, state.unproven)
             if state.drained:
@@ -362,7 +364,7 @@ class Node:
         self._out.persist((PutMeta(DISK_EPOCH_KEY, b"%d" % disk_epoch),))
         return disk_epoch
 
-    def _on_names_changed(self, event: NamesChanged) -> None:
+    def _on_dns_changed(self, event: NamesChanged) -> None:
         self.members.announce_addresses(event.gossip, event.http_address)
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self._may_join_any_cluster())
 
@@ -415,38 +417,38 @@ class Node:
 
     def _on_member_alive(self, name: NodeId) -> None:
         self.view_exchange.on_member_alive(name)
-        self.prober.add_to_round(name)
+        self.prober.add_to_probe_round(name)
         self.flows.on_member_alive(name)
         if self.policy.merges:
             self.hints.deliver(name)
             self.transfers.run_pending()
             self.antientropy.schedule_early_round(name)
 
-    def _on_members_settled(self) -> None:
+    def _on_membership_stable(self) -> None:
         self.placement.rebuild_ring()
-        self.transfers.members_settled()
+        self.transfers.on_membership_stable()
 
     def _on_ring_changed(self, old: Ring, new: Ring) -> None:
         if self.policy.merges:
-            self.transfers.ring_changed(old, new)
-            self.hints.ring_changed(new)
-            self.antientropy.ring_changed()
+            self.transfers.on_ring_changed(old, new)
+            self.hints.on_ring_changed(new)
+            self.antientropy.on_ring_changed()
             self.drain.on_ring_changed()
         self._save_state()
 
     def _on_link_closed(self, event: LinkClosed) -> None:
-        name = self.members.name_at(event.address)
+        name = self.members.name_by_address(event.address)
         if name is None or name == self.name:
             return
         if event.reason == "refused":
             self.members.suspicions.on_connection_refused(name)
             self.prober.on_connection_refused(name)
-        if self.members.alive(name):
+        if self.members.is_alive(name):
             self.prober.probe(name)
-        self.coordinator.peer_lost(name)
-        self.hints.peer_lost(name)
-        self.transfers.peer_lost(name)
-        self.antientropy.peer_lost(name)
+        self.coordinator.on_peer_lost(name)
+        self.hints.on_peer_lost(name)
+        self.transfers.on_peer_lost(name)
+        self.antientropy.on_peer_lost(name)
         self.flows.mark_links_broken(name)
 
     # --- requests -----------------------------------------------------------------------------
@@ -454,7 +456,7 @@ class Node:
     def _on_request(self, event: Requested) -> None:
         match event.request:
             case GetRequest() | PutRequest() | DeleteRequest() | UpdateRequest() as request:
-                self.coordinator.request(ReplyTo(event.id), request)
+                self.coordinator.handle_request(ReplyTo(event.id), request)
             case JoinCommand(address):
                 if len(self.placement.ring.members) == 1:
                     self._mark_partitions_incomplete()
@@ -470,7 +472,7 @@ class Node:
             case TransferCommand() as command:
                 self.transfers.cancel_or_resume(event.id, command)
             case SnapshotQuery():
-                self._out.reply(event.id, self._out.make_private_fact(self._report.snapshot()))
+                self._out.reply(event.id, self._out.make_unpublished_fact(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
                 self.rooms.handle_request(event.id, request)
             case WorkerReport() as report:
@@ -515,14 +517,14 @@ class Node:
     def _on_timer_fired(self, event: TimerFired) -> None:
         self._timer_handlers[event.timer[0]](event.timer, self._out.now - event.due)
 
-    def _on_probe_timer(self, _timer: TimerKey, late_us: int) -> None:
-        if late_us > self.config.membership.stall_us:
-            self._out.emit(StallNoticed(late_us))
-        if late_us > self.config.rooms.doubt_us:
+    def _on_probe_timer(self, _timer: TimerKey, timer_lag_us: int) -> None:
+        if timer_lag_us > self.config.membership.stall_us:
+            self._out.emit(StallNoticed(timer_lag_us))
+        if timer_lag_us > self.config.rooms.doubt_us:
             self.rooms.on_process_paused()
         self.prober.tick()
 
-    def _on_metrics_timer(self, _timer: TimerKey, _late_us: int) -> None:
+    def _on_metrics_timer(self, _timer: TimerKey, _timer_lag_us: int) -> None:
         self._report.emit_metrics()
         self.flows.emit_metrics()
         self.rooms.on_periodic_report()
@@ -536,16 +538,18 @@ class Node:
             "probe": self._on_probe_timer,
             "ping": lambda timer, late_us: self.prober.on_ping_timeout(int(timer[1]), late_us),
             "probed": lambda timer, late_us: self.prober.on_probe_timeout(int(timer[1]), late_us),
-            "gossip": lambda _timer, _late: self.prober.gossip(),
+            "gossip": lambda _timer, _late: self.prober.run_gossip_round(),
             "suspect": lambda timer, late_us: self.members.on_suspicion_timeout(
                 NodeId(timer[1]), late_us
             ),
-            "evict": lambda timer, late_us: self.members.evict(NodeId(timer[1]), late_us),
+            "evict": lambda timer, late_us: self.members.on_eviction_timer(
+                NodeId(timer[1]), late_us
+            ),
             "pulse": self._on_metrics_timer,
             "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
-            "ring": lambda _timer, _late: self._on_members_settled(),
-            "nack": lambda timer, _late: self.prober.proxy_ping_timed_out(int(timer[1])),
+            "ring": lambda _timer, _late: self._on_membership_stable(),
+            "nack": lambda timer, _late: self.prober.on_proxy_ping_timeout(int(timer[1])),
             "reap": lambda _timer, _late: self.reaper.tick(),
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),
             "reconnect": lambda _timer, _late: self.view_exchange.reconnect(),
@@ -557,7 +561,7 @@ class Node:
             "spread": lambda timer, _late: self.topics.on_timer(timer[1]),
             "trees": lambda _timer, _late: self.trees.tick(),
             "antientropy": lambda _timer, _late: self.antientropy.tick(),
-            "misplaced": lambda _timer, _late: self.misplaced.tick(),
+            "misplaced": lambda _timer, _late: self.misplaced.delete_next_page(),
             "rooms": lambda timer, _late: self.rooms.on_timer(timer[1:]),
             "room": lambda timer, _late: self.rooms.runner.on_timer(timer[1], timer[2]),
             "policy": lambda timer, _late: self.policy.timer(timer[1:]),
@@ -591,13 +595,13 @@ def decode_saved_state(blob: bytes) -> SavedState | None:
     return decode_or_none(blob, SavedState)
 
 
-def create_policy(
+def create_architecture_policy(
     out: Outbox, members: Membership, coordinator: Coordinator, records: Records, rng: Random
 ) -> Policy:
     """Create the policy for the configured architecture.
 
     To add an architecture, write a `Policy` in `cluster.masters`, add its ownership table to
-    `cluster.store.ring.build_layout`, add its settings to `cluster.config.apply_architecture_quorums`, and add a
+    `cluster.store.ring.build_architecture_ring`, add its settings to `cluster.config.apply_architecture_quorums`, and add a
     case here. Other components don't depend on the architecture. They check `Policy.merges` if they
     only apply to replicas that merge.
     """

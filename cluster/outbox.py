@@ -38,7 +38,7 @@ NUMBERS_PER_MS = 4_096
 per millisecond, so two boots never share a number.
 """
 
-OnDisk = Callable[[str], None]
+OnPersisted = Callable[[str], None]
 """Callback for a completed `Persist`. It receives the error message, or an empty string on success.
 """
 
@@ -48,13 +48,13 @@ class Outbox:
     sending a packet, setting a timer and writing to disk.
     """
 
-    def __init__(self, name: NodeId, epoch: int, config: Config) -> None:
+    def __init__(self, name: NodeId, boot_epoch: int, config: Config) -> None:
         self.name = name
-        self.epoch = epoch
+        self.epoch = boot_epoch
         self.config = config
         self.identity = ""
         """Identity of this node's cluster (see `cluster.membership.identity`)."""
-        self.numbers = epoch * NUMBERS_PER_MS
+        self.numbers = boot_epoch * NUMBERS_PER_MS
         """First request number of this boot. Distinct numbers keep a late response to an earlier
         boot from being matched to a new request, which could return the wrong value or count a
         false acknowledgement.
@@ -78,18 +78,18 @@ class Outbox:
         self._seq = 0
         self._number = 0
         self._token = 0
-        self._callbacks: dict[int, tuple[tuple[FactId, ...], OnDisk]] = {}
+        self._callbacks: dict[int, tuple[tuple[FactId, ...], OnPersisted]] = {}
         self._trace_tokens = 0.0
         self._trace_at = 0
         self._cause: tuple[FactId, ...] = ()
 
     # --- per-input state ---------------------------------------------------------------------
 
-    def start_input(self, now: int) -> None:
+    def begin_handling_input(self, now: int) -> None:
         self.now = now
         self._cause = ()
 
-    def _advance_clock(self) -> int:
+    def _next_hlc(self) -> int:
         hlc = self._hlc + 1
         if hlc < self.now:
             hlc = self.now
@@ -98,7 +98,7 @@ class Outbox:
 
     # --- facts -------------------------------------------------------------------------------
 
-    def set_causes(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
+    def swap_causes(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
         """Set the causes that are attached by default to the events emitted for the current input.
         Return the previous causes.
 
@@ -123,19 +123,17 @@ class Outbox:
         self._seq += 1
         if causes is None:
             causes = self._cause
-        fact = Fact(
-            self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload, causes
-        )
+        fact = Fact(self.name, self.epoch, self._seq, self.now, self._next_hlc(), payload, causes)
         self.effects.append(Emit(fact))
         return fact
 
-    def make_private_fact(self, payload: Payload) -> Fact:
+    def make_unpublished_fact(self, payload: Payload) -> Fact:
         """Create an event for a single requester, without publishing it to other observers.
 
         The event reuses the latest sequence number, so that the numbers of the published events
         have no gaps.
         """
-        return Fact(self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload)
+        return Fact(self.name, self.epoch, self._seq, self.now, self._next_hlc(), payload)
 
     # --- messages ----------------------------------------------------------------------------
 
@@ -203,7 +201,7 @@ class Outbox:
         if piggyback_bytes:
             included = {claim.name for claim in claims}
             claims += tuple(c for c in self.piggyback(piggyback_bytes) if c.name not in included)
-        hlc = self._hlc + 1  # This inlines `_advance_clock`, because it runs for every message.
+        hlc = self._hlc + 1  # This inlines `_next_hlc`, because it runs for every message.
         if hlc < self.now:
             hlc = self.now
         self._hlc = hlc
@@ -230,7 +228,7 @@ class Outbox:
     def cancel_timer(self, timer: TimerKey) -> None:
         self.effects.append(CancelTimer(timer))
 
-    def persist(self, writes: tuple[DiskWrite, ...], on_stored: OnDisk | None = None) -> None:
+    def persist(self, writes: tuple[DiskWrite, ...], on_stored: OnPersisted | None = None) -> None:
         """Request disk writes, and call the callback `on_stored` when they finish.
 
         The callback receives an empty string on success, and an error message on failure. If
@@ -264,11 +262,11 @@ class Outbox:
     def reply(self, request: RequestId, response: Response) -> None:
         self.effects.append(Reply(request, response))
 
-    def deliver_to_listeners(self, item: BroadcastItem, listener: int = 0) -> None:
-        """Deliver a message to one local listener, or to all listeners of its topic if `listener`
+    def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
+        """Deliver a message to one local listener, or to all listeners of its topic if `listener_number`
         is 0.
         """
-        self.effects.append(DeliverToListeners(item, listener))
+        self.effects.append(DeliverToListeners(item, listener_number))
 
     def halt(
         self,

@@ -80,11 +80,15 @@ class NodeReport(Struct):
     """The short cause of `disk_error`, without advice."""
 
     def set_disk_error(
-        self, text: str, event: Persisted | PersistRefused | ProcessMeasured
+        self, message: str, event: Persisted | PersistRefused | ProcessMeasured
     ) -> None:
-        self.disk_error, self.disk_full, self.disk_cause = text, event.disk_full, event.disk_cause
+        self.disk_error, self.disk_full, self.disk_cause = (
+            message,
+            event.disk_full,
+            event.disk_cause,
+        )
 
-    def boot(self, pid: int) -> None:
+    def record_start(self, pid: int) -> None:
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
 
@@ -93,7 +97,7 @@ class NodeReport(Struct):
         reported as events.
         """
         drop = MessageDropped(event.reason, event.peer[:128], event.detail[:256], event.code)
-        if drop.other_secret:
+        if drop.is_secret_mismatch:
             self.other_secrets.pop(drop.peer, None)
             if len(self.other_secrets) >= OTHER_SECRETS_MAX:
                 del self.other_secrets[next(iter(self.other_secrets))]
@@ -105,33 +109,33 @@ class NodeReport(Struct):
         ):
             self.out.emit(drop)
 
-    def _should_report_rejection(self, refusal: str) -> bool:
+    def _should_report_rejection(self, message: str) -> bool:
         """Return whether to report that this node is rejecting a peer's packets.
 
         A rejection is reported only if it has lasted for a while and wasn't reported recently.
         Short rejections are normal, because members reject a new node until they learn of it. In
         contrast, a node of another cluster keeps retrying indefinitely.
         """
-        due = self.refusals.get(refusal)
+        due = self.refusals.get(message)
         if due is None:
             if len(self.refusals) >= REFUSALS_MAX:
                 del self.refusals[next(iter(self.refusals))]
-            self.refusals[refusal] = self.out.now + REFUSAL_REPORT_DELAY_US
+            self.refusals[message] = self.out.now + REFUSAL_REPORT_DELAY_US
             return False
         if self.out.now < due:
             return False
-        self.refusals[refusal] = self.out.now + REFUSAL_REPEAT_US
+        self.refusals[message] = self.out.now + REFUSAL_REPEAT_US
         return True
 
     def _count_owned_keys(self) -> int:
         return sum(map(self.sources.records.keys, self.sources.placement.owned_partitions()))
 
-    def _tree_comparisons(self) -> tuple[TreeComparison, ...]:
+    def _merkle_comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the latest results of comparing Merkle trees with peers. The result is empty in
         architectures where replicas copy a master.
         """
         merges = self.sources.coordinator.policy.merges
-        return self.sources.antientropy.comparisons() if merges else ()
+        return self.sources.antientropy.latest_comparisons() if merges else ()
 
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
@@ -158,7 +162,7 @@ class NodeReport(Struct):
             disk_full=self.disk_full,
             disk_cause=self.disk_cause,
             transfers=sources.transfers.status_rows(),
-            trees=self._tree_comparisons(),
+            trees=self._merkle_comparisons(),
             drain=sources.drain.progress(),
             architecture=self.config.architecture.kind,
             followed_master=sources.coordinator.policy.rule(),
@@ -167,7 +171,7 @@ class NodeReport(Struct):
             keys_by_partition=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
             cluster=format_cluster_name(self.config.cluster, self.out.identity),
             other_secrets=dict(self.other_secrets),
-            new_disks=sources.members.replaced.names(),
+            new_disks=sources.members.replaced.member_names(),
             unproven=len(sources.transfers.unproven),
             recent=self._recent_operations(),
             path_problems=self.measured.path_problems,
@@ -214,20 +218,20 @@ class NodeReport(Struct):
                 lag_us=measured.lag_us,
                 resident_bytes=measured.resident_bytes,
                 health=sources.members.health.score,
-                trees=self._tree_comparisons(),
+                trees=self._merkle_comparisons(),
                 corrupt_entries=self.corrupt_entries,
                 queue=sources.coordinator.policy.queued(),
                 delivered=out.delivered,
-                rooms=sources.rooms.take_counts(),
+                rooms=sources.rooms.take_metrics(),
                 room_code=sources.rooms.loaded_code_summary(),
-                topics=sources.topics.subscribers.topic_counts(out.published, measured.missed),
+                topics=sources.topics.subscribers.topic_metrics(out.published, measured.missed),
                 bytes_by_kind=measured.bytes_by_kind,
-                round_trips=sources.members.take_round_trips(),
+                round_trips=sources.members.take_round_trips_us(),
                 disk_bytes=measured.disk_bytes,
                 disk_error=self.disk_error,
                 disk_full=self.disk_full,
                 disk_cause=self.disk_cause,
-                new_disks=sources.members.replaced.names(),
+                new_disks=sources.members.replaced.member_names(),
                 unproven=len(sources.transfers.unproven),
                 recent=self._recent_operations(),
                 path_problems=measured.path_problems,

@@ -70,7 +70,7 @@ def encode_frame(packet: Packet) -> bytes:
     return _pack_length(len(body)) + body
 
 
-def encode_compound(packets: list[Packet]) -> bytes:
+def encode_batch_frame(packets: list[Packet]) -> bytes:
     """Encode several packets from one sender as a single frame with a `Compound` message."""
     first, hlc = packets[0], packets[-1].hlc
     messages: Any = tuple(map(_get_body, packets))
@@ -78,17 +78,17 @@ def encode_compound(packets: list[Packet]) -> bytes:
 
 
 def encode_call(call: ClientCall) -> bytes:
-    """Encode a client's call, which `encode_calls` can then put into a frame."""
+    """Encode a client's call, which `frame_client_calls` can then put into a frame."""
     return _encode(call)
 
 
-def encode_calls(cluster: str, calls: list[bytes], *, compound: bool) -> bytes:
-    """Put encoded calls into frames. If `compound` is true, the calls may share one frame."""
+def frame_client_calls(cluster_name: str, calls: list[bytes], *, batch: bool) -> bytes:
+    """Put encoded calls into frames. If `batch` is true, the calls may share one frame."""
     bodies: list[Any] = [msgspec.Raw(call) for call in calls]
-    if compound and len(calls) > 1 and sum(map(len, calls)) <= COMPOUND_BYTES_MAX:
+    if batch and len(calls) > 1 and sum(map(len, calls)) <= COMPOUND_BYTES_MAX:
         bodies = [Compound(tuple(bodies))]
     return b"".join(
-        [encode_frame(Packet(cluster, NOBODY, 0, 0, 0, False, body)) for body in bodies]
+        [encode_frame(Packet(cluster_name, NOBODY, 0, 0, 0, False, body)) for body in bodies]
     )
 
 
@@ -172,11 +172,11 @@ class Deframer:
         self._needed = LENGTH_BYTES
 
     @property
-    def empty(self) -> bool:
+    def is_empty(self) -> bool:
         """Whether the buffer contains no partial frame."""
         return not self._buffer
 
-    def restrict(self, frame_bytes_max: int) -> None:
+    def set_frame_limit(self, frame_bytes_max: int) -> None:
         """Set the maximum size of all further frames, in bytes."""
         self._bytes_max = self._later_bytes_max = frame_bytes_max
 

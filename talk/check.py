@@ -15,11 +15,12 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS, SECOND
+from cluster.errors import ErrorText
 from talk.deck.model import Deck, Slide
 from talk.stage.backend import TalkBackend
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueRun
-from talk.stage.performance import Performance, PerformanceListener
+from talk.stage.performance import RunningTalk, TalkListener
 
 STEP_US: Final = 50 * MS
 SLIDE_US_MAX: Final = 300 * SECOND
@@ -82,7 +83,7 @@ class DeckReport(Struct, frozen=True):
         return 2 if any(slide.late_cues or slide.blocked_on for slide in self.slides) else 0
 
 
-def slide_order(deck: Deck) -> list[int]:
+def slide_indexes_in_check_order(deck: Deck) -> list[int]:
     """Return the indexes of the slides in the order in which they are checked.
 
     The main slides come first, followed by the appendix and the slides that answer audience
@@ -93,38 +94,40 @@ def slide_order(deck: Deck) -> list[int]:
     return [p for p in shown if p not in extra] + extra
 
 
-def experiments_with_claims(deck: Deck, only_slide: int | None = None) -> list[str]:
+def experiments_with_claims(deck: Deck, only_slide_index: int | None = None) -> list[str]:
     """Return the names of the experiments whose results the slide deck makes claims about.
 
-    If `only_slide` is given, consider only the slide at that index.
+    If `only_slide_index` is given, consider only the slide at that index.
     """
-    slides = deck.slides if only_slide is None else (deck.slides[only_slide],)
+    slides = deck.slides if only_slide_index is None else (deck.slides[only_slide_index],)
     return list(dict.fromkeys(c.pair for slide in slides for c in slide.claims if c.pair))
 
 
-async def check(
+async def check_deck(
     deck: Deck,
     backend: TalkBackend,
     on_slide: Callable[[SlideReport], None],
     *,
-    only_slide: int | None = None,
-    on_step: Callable[[Performance], None] | None = None,
-    listeners: Sequence[PerformanceListener] = (),
+    only_slide_index: int | None = None,
+    on_step: Callable[[RunningTalk], None] | None = None,
+    listeners: Sequence[TalkListener] = (),
 ) -> DeckReport:
     """Run the deck and return a report of its claims and cues.
 
     `on_slide` is called with each slide's report when the slide ends. `on_step` is called at each
-    step of a slide, once the step is fully displayed. If `only_slide` is given, only the slide at that
+    step of a slide, once the step is fully displayed. If `only_slide_index` is given, only the slide at that
     index runs.
     """
-    performance = Performance(deck, backend, unattended=True)
+    performance = RunningTalk(deck, backend, unattended=True)
     performance.listeners += listeners
     reports: list[SlideReport] = []
     indexes = [
-        index for index in slide_order(deck) if deck.slides[index].number not in backend.missing
+        index
+        for index in slide_indexes_in_check_order(deck)
+        if deck.slides[index].number not in backend.missing
     ]
-    if only_slide is not None:
-        indexes = [only_slide]
+    if only_slide_index is not None:
+        indexes = [only_slide_index]
     try:
         for index in indexes:
             performance.go_to_slide(index)
@@ -133,9 +136,11 @@ async def check(
             runs, entered_at = tuple(director.runs), director.entered
             duration_us = backend.now - entered_at
             before = len(performance.shown)
-            performance.finish()
+            performance.finish_slide()
             shown = performance.shown[before:]
-            results = _add_unplayed_claims(deck.slides[index], shown[-1].results if shown else ())
+            results = _with_unmeasured_claims(
+                deck.slides[index], shown[-1].results if shown else ()
+            )
             stuck = f"no cluster: {director.prepare_error}" if director.prepare_error else stuck
             report = SlideReport(deck.slides[index], results, runs, duration_us, stuck)
             reports.append(report)
@@ -146,11 +151,13 @@ async def check(
     beam = any(
         j.claim.predicate is not None and j.claim.predicate.beam for r in reports for j in r.results
     )
-    recorded = beam and bool(performance.beam.cluster.result.recorded)
+    recorded = beam and bool(performance.beam.cluster.status.recorded)
     return DeckReport(deck, tuple(reports), kind if backend.makes else "a recording", recorded)
 
 
-def _add_unplayed_claims(slide: Slide, results: tuple[ClaimResult, ...]) -> tuple[ClaimResult, ...]:
+def _with_unmeasured_claims(
+    slide: Slide, results: tuple[ClaimResult, ...]
+) -> tuple[ClaimResult, ...]:
     """Return a slide's claim results, including results for experiments that never ran.
 
     A claim about such an experiment gets the result "unknown".
@@ -161,7 +168,7 @@ def _add_unplayed_claims(slide: Slide, results: tuple[ClaimResult, ...]) -> tupl
     return (*results, *unknown)
 
 
-async def _run_slide(performance: Performance, on_step: Callable[[Performance], None]) -> str:
+async def _run_slide(performance: RunningTalk, on_step: Callable[[RunningTalk], None]) -> ErrorText:
     """Run the current slide to its end.
 
     Return an empty string, or a description of the pending work if the slide times out.
@@ -202,16 +209,16 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
         await backend.pass_time(STEP_US)
         stalled_steps = stalled_steps + 1 if backend.now == before else 0
         if stalled_steps:  # After a recording ends, time must still advance for the BEAM nodes.
-            performance.beam.cluster.pass_time(STEP_US)
+            performance.beam.cluster.advance_clock(STEP_US)
 
 
-def _has_pending_deadline(performance: Performance) -> bool:
+def _has_pending_deadline(performance: RunningTalk) -> bool:
     return performance.slide_claims is not None and any(
         j.deadline for j in performance.slide_claims.undecided_claims
     )
 
 
-def _has_more_steps(performance: Performance) -> bool:
+def _has_more_steps(performance: RunningTalk) -> bool:
     """Return whether the next key press would continue the current slide instead of leaving it."""
     director = performance.director
     return director.step < director.slide.steps or any(
@@ -220,7 +227,7 @@ def _has_more_steps(performance: Performance) -> bool:
     )
 
 
-def _has_pending_condition(performance: Performance) -> bool:
+def _has_pending_condition(performance: RunningTalk) -> bool:
     """Return whether the current slide is still waiting for a condition.
 
     This is the case if a scripted cue hasn't started because its `at` condition isn't true yet, or

@@ -9,10 +9,11 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import port
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options, appearance_from_args
-from tui.cli.output import say, show, warn
+from tui.cli.output import print_result, say, warn
 from tui.cli.parser import Commands, run_async
 
 if TYPE_CHECKING:
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from talk.presenter.audience_page import AudiencePage
     from talk.presenter.server import PresenterViewServer
     from talk.stage.app import StageApp
-    from talk.stage.performance import PerformanceListener
+    from talk.stage.performance import TalkListener
 
 
 # --- notes: the presenter view ---------------------------------------------------------------------
@@ -56,7 +57,7 @@ def is_notes_url(args: argparse.Namespace) -> bool:
     return False
 
 
-def open_presenter_view(args: argparse.Namespace) -> int:
+def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
     """Open the presenter view of a running talk in this terminal."""
     from talk.presenter.server import NotesError
     from talk.presenter.terminal.app import PresenterApp
@@ -151,7 +152,7 @@ async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> Audien
     except ServeError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
     app.on_tick.append(audience_page.send_current_screen)
-    say(audience_page.announcement)
+    say(audience_page.startup_message)
     return audience_page
 
 
@@ -184,8 +185,10 @@ Run '{prog} help writing' to learn how to write a deck.
 """
 
 
-def add(commands: Commands) -> None:
-    command = commands.add("talk", talk, "Present a slide deck with live demos on a real cluster")
+def add_talk_command(commands: Commands) -> None:
+    command = commands.add(
+        "talk", run_talk_command, "Present a slide deck with live demos on a real cluster"
+    )
     add = command.add_argument
     add(
         "deck",
@@ -285,7 +288,7 @@ def add(commands: Commands) -> None:
     command.formatter_class = argparse.RawDescriptionHelpFormatter
 
 
-def talk(args: argparse.Namespace) -> int:
+def run_talk_command(args: argparse.Namespace) -> ExitStatus:
     from talk import cli_files, elixir_project
 
     if args.words:
@@ -293,7 +296,7 @@ def talk(args: argparse.Namespace) -> int:
     if args.save_elixir is not None:
         return elixir_project.copy_project_to(args.save_elixir)
     if args.lint:
-        return cli_files.lint(args.deck or BUNDLED_DECK)
+        return cli_files.lint_deck_file(args.deck or BUNDLED_DECK)
     _validate_options(args)
     if is_notes_url(args):
         return open_presenter_view(args)
@@ -370,22 +373,22 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
     return 0
 
 
-async def _present_deck(deck: Deck, args: argparse.Namespace) -> int:
+async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
 
     from talk import cli_files
     from talk.stage.app import StageApp, StageOptions
     from talk.stage.live import LiveBackend
-    from talk.stage.pair_worker import PairWorkers
-    from talk.stage.performance import Performance
-    from talk.stage.simulated import PacedBackend, SimulatedBackend
-    from tui.app import ignore_ctrl_z, leave_on_signal
+    from talk.stage.pair_worker import ExperimentWorkers
+    from talk.stage.performance import RunningTalk
+    from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
+    from tui.app import exit_on_signal, ignore_ctrl_z
     from tui.dashboard.heap import configure_gc
-    from tui.terminal import can_draw
+    from tui.terminal import is_ansi_terminal
 
     start = _first_slide_index(deck, args)
     for warning in deck.warnings:
         warn(str(warning))
-    has_terminal = can_draw()
+    has_terminal = is_ansi_terminal()
     if not has_terminal and args.serve is None and args.notes is None and args.rehearse is None:
         return cli_files.print_slides(deck, start)
     if not has_terminal and (args.serve is None or args.notes is None):
@@ -393,17 +396,17 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> int:
     if args.recorded is not None:
         backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
     else:
-        workers = PairWorkers(args.seed)
+        workers = ExperimentWorkers(args.seed)
         workers.preload_results(cli_files.saved_experiment_results(deck))
         backend = (
-            PacedBackend(SimulatedBackend(args.seed, workers))
+            RealTimeSimBackend(SimulatedBackend(args.seed, workers))
             if args.simulated
             else LiveBackend(args.seed, workers)
         )
-    performance = Performance(deck, backend)
+    performance = RunningTalk(deck, backend)
     cli_files.attach_fallback_recording(deck, performance)
     app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
-    leave_on_signal(app.leave)
+    exit_on_signal(app.shut_down_and_exit)
     notes = await serve_notes(app, args)
     if args.rehearse is None:  # A recording belongs to one version of the deck.
         reloader = cli_files.reload_when_saved(app)
@@ -436,18 +439,18 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> int:
     return code or EXIT_OK
 
 
-async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
+async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from talk import cli_files
     from talk import report as reporting
-    from talk.check import check, experiments_with_claims
+    from talk.check import check_deck, experiments_with_claims
     from talk.deck.titles import deck_title
-    from talk.export import PageExport
+    from talk.export import TalkExporter
     from talk.stage.live import LiveBackend
-    from talk.stage.pair_worker import PairWorkers
+    from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.simulated import SimulatedBackend
 
     only = None if args.slide is None else _first_slide_index(deck, args)
-    workers = PairWorkers(args.seed)
+    workers = ExperimentWorkers(args.seed)
     backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
         backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=False)
@@ -457,34 +460,34 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
         backend = (LiveBackend if args.real else SimulatedBackend)(args.seed, workers)
 
     def on_slide(slide: SlideReport) -> None:
-        show([reporting.slide_summary_line(slide)])
+        print_result([reporting.slide_summary_line(slide)])
 
-    show([f"{deck_title(deck)}, on {backend_name}, seed {args.seed}"])
+    print_result([f"{deck_title(deck)}, on {backend_name}, seed {args.seed}"])
     with ExitStack() as cleanup:
-        listeners: list[PerformanceListener] = []
+        listeners: list[TalkListener] = []
         rehearsal = None
         if args.rehearse is not None:
             recording = cli_files.record_rehearsal(deck, args.rehearse, args.prog, paced=False)
             rehearsal = cleanup.enter_context(recording)
             listeners.append(rehearsal)
-        export = PageExport(deck, args)
+        export = TalkExporter(deck, args)
         try:
-            report = await check(
+            report = await check_deck(
                 deck,
                 backend,
                 on_slide,
-                only_slide=only,
+                only_slide_index=only,
                 on_step=export.collector,
                 listeners=listeners,
             )
             await export.wait_for_animations()
         finally:
             await export.stop()
-    for line in reporting.failure_lines(report, _rerun_command(args)):
-        show([line])
+    for line in reporting.failure_lines(report, _format_rerun_command(args)):
+        print_result([line])
     for warning in cli_files.lint_warnings(deck):
-        show([str(warning)])
-    show([reporting.summary_line(report)])
+        print_result([str(warning)])
+    print_result([reporting.summary_line(report)])
     # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, with_notes=args.with_notes or args.deck is None)
     if args.junit is not None:
@@ -498,7 +501,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
     return report.exit_status
 
 
-def _rerun_command(args: argparse.Namespace) -> str:
+def _format_rerun_command(args: argparse.Namespace) -> str:
     """Return the command line that repeats this check."""
     deck = [] if args.deck is None else [str(args.deck)]
     real = ["--real"] if args.real else []
@@ -517,9 +520,9 @@ For measurements, run the command 'pair full-mesh'.
 """
 
 
-def add_overlay(commands: Commands) -> None:
+def add_overlay_command(commands: Commands) -> None:
     command = commands.add(
-        "overlay", overlay, "Animate a gossip broadcast through 1,000 simulated peers"
+        "overlay", run_overlay_command, "Animate a gossip broadcast through 1,000 simulated peers"
     )
     command.add_argument(
         "--seed",
@@ -533,18 +536,18 @@ def add_overlay(commands: Commands) -> None:
     add_appearance_options(command)
 
 
-def overlay(args: argparse.Namespace) -> int:
+def run_overlay_command(args: argparse.Namespace) -> ExitStatus:
     return run_async(_play_overlay_animation(args))
 
 
-async def _play_overlay_animation(args: argparse.Namespace) -> int:
+async def _play_overlay_animation(args: argparse.Namespace) -> ExitStatus:
     import os
 
     from talk.pictures.animations import AnimationError, simulate_overlay
     from tui.draw.themes import initial_appearance
-    from tui.terminal import can_draw
+    from tui.terminal import is_ansi_terminal
 
-    if not can_draw():
+    if not is_ansi_terminal():
         raise CommandError("the overlay command requires an interactive terminal", EXIT_USAGE)
     warn("Simulating 1,000 peers; this takes a few seconds...")
     try:

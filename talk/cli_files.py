@@ -14,17 +14,18 @@ from pathlib import Path
 from shutil import get_terminal_size
 from typing import TYPE_CHECKING, Final
 
+from cluster.errors import ExitStatus
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
-from tui.cli.output import say, show, warn
+from tui.cli.output import print_result, say, warn
 from tui.dashboard.saving import is_device, overwrite_text_file
 
 if TYPE_CHECKING:
-    from cluster.experiments.pairs.model import PairRecord
+    from cluster.experiments.pairs.model import ExperimentRecord
     from talk.deck.lint import LintWarning
     from talk.deck.model import Deck
-    from talk.rehearsal import Rehearsal
+    from talk.rehearsal import RehearsalRecorder
     from talk.stage.app import StageApp
-    from talk.stage.performance import Performance
+    from talk.stage.performance import RunningTalk
     from talk.stage.recorded import RecordedBackend
     from talk.stage.reload import DeckReloader
 
@@ -125,22 +126,24 @@ EXIT_INVALID_DECK: Final = 3
 """Exit status for a deck that contains an error."""
 
 
-def print_keywords() -> int:
+def print_keywords() -> ExitStatus:
     """Print the keyword reference of the deck format, and return the exit status."""
     from cluster.experiments.pairs.model import PAIRS
-    from talk.deck.vocabulary import keyword_reference
+    from talk.deck.vocabulary import keyword_reference_lines
     from talk.stage.measures import MEASURES
 
-    return show(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
+    return print_result(
+        keyword_reference_lines(MEASURES, {name: pair.do for name, pair in PAIRS.items()})
+    )
 
 
-def print_slides(deck: Deck, start_index: int) -> int:
+def print_slides(deck: Deck, start_index: int) -> ExitStatus:
     """Print the slides as plain text, starting at index `start_index`."""
-    from talk.stage.painting import as_text
+    from talk.stage.painting import slide_as_text
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
-    lines = [line for slide in deck.slides[start_index:] for line in as_text(slide, width)]
-    return show([*lines, NO_TERMINAL_HINT])
+    lines = [line for slide in deck.slides[start_index:] for line in slide_as_text(slide, width)]
+    return print_result([*lines, NO_TERMINAL_HINT])
 
 
 def lint_warnings(deck: Deck) -> list[LintWarning]:
@@ -164,7 +167,7 @@ def lint_warnings(deck: Deck) -> list[LintWarning]:
     return sorted(warnings, key=lambda warning: (order.index(warning.path), warning.line))
 
 
-def lint(path: Path) -> int:
+def lint_deck_file(path: Path) -> ExitStatus:
     """Print a deck's errors or, if there are none, its lint warnings. Return a nonzero exit status
     if there was an error or a warning.
     """
@@ -180,7 +183,7 @@ def lint(path: Path) -> int:
     deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
     lines = [str(warning) for warning in warnings] or [f"{deck.path}: no problems found"]
-    show([*lines, *filter(None, [speaking_time_summary(deck)])])
+    print_result([*lines, *filter(None, [speaking_time_summary(deck)])])
     return EXIT_FAILURE if warnings else EXIT_OK
 
 
@@ -195,7 +198,7 @@ def reload_when_saved(app: StageApp) -> DeckReloader:
     reloader = DeckReloader(
         performance, lambda: open_deck(path, measures=MEASURES, experiment_names=frozenset(PAIRS))
     )
-    reloader.on_reload.append(lambda: app.films.begin(performance.deck))
+    reloader.on_reload.append(lambda: app.films.start_simulations(performance.deck))
     app.on_tick.append(reloader.poll)
     return reloader
 
@@ -233,7 +236,7 @@ def open_recorded_backend(deck: Deck, path: Path, *, real_time: bool) -> Recorde
     return backend
 
 
-def attach_fallback_recording(deck: Deck, performance: Performance) -> None:
+def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
     """Load the deck's backup recording, if there is one.
 
     The presenter can switch to this recording if the live demo fails. If the recording can't be
@@ -252,7 +255,7 @@ def attach_fallback_recording(deck: Deck, performance: Performance) -> None:
         performance.director.notice = str(error)
 
 
-def saved_experiment_results(deck: Deck) -> list[PairRecord]:
+def saved_experiment_results(deck: Deck) -> list[ExperimentRecord]:
     """Return the experiment results that were saved with the fallback recording, or an empty list."""
     from talk.rehearsal import experiment_results_path
     from talk.stage.backend import TalkBackendError
@@ -268,16 +271,18 @@ def saved_experiment_results(deck: Deck) -> list[PairRecord]:
 
 
 @contextmanager
-def record_rehearsal(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Rehearsal]:
-    """Yield a `Rehearsal` that records the performance to a new file.
+def record_rehearsal(
+    deck: Deck, path: Path, prog: str, *, paced: bool
+) -> Generator[RehearsalRecorder]:
+    """Yield a `RehearsalRecorder` that records the performance to a new file.
 
     Set `paced` if a speaker is presenting. The time spent on each slide is then saved too.
     """
-    from talk.rehearsal import Rehearsal, TimingError, save_timing
+    from talk.rehearsal import RehearsalRecorder, TimingError, save_timing
     from tui.sources.live import now_us
 
     try:
-        rehearsal = Rehearsal(path, deck, now_us())
+        rehearsal = RehearsalRecorder(path, deck, now_us())
     except FileExistsError:
         raise CommandError(f"{path} already exists; choose another name", EXIT_FAILURE) from None
     except OSError as error:

@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+from cluster.errors import ExitStatus
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import say
 
@@ -20,7 +21,7 @@ def project_files() -> list[Path]:
     return sorted(path for path in paths if _BUILD_OUTPUT.isdisjoint(path.parts))
 
 
-def copy_project_to(folder: Path) -> int:
+def copy_project_to(folder: Path) -> ExitStatus:
     """Copy the project to a new or empty directory. Raise `CommandError` on failure."""
     paths = project_files()
     try:

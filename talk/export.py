@@ -28,14 +28,21 @@ from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
 from talk.notebook import render_notebook
-from talk.pictures.animations import ANIMATED_KINDS, FLOOD, KIND, AnimationPlayer, Film, Flood
+from talk.pictures.animations import (
+    ANIMATED_KINDS,
+    FLOOD,
+    KIND,
+    AnimationPlayer,
+    BroadcastTraces,
+    QueueHistories,
+)
 from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
-from talk.pictures.overlay import DRAWN_US, PAUSE_US, length_us
+from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.report import summary_line
-from talk.stage.claims import format_condition, format_measurement, mark_of
-from talk.stage.painting import StageScene, paint
-from talk.stage.performance import Performance
+from talk.stage.claims import format_condition, format_measurement, status_symbol
+from talk.stage.painting import StageScene, paint_slide
+from talk.stage.performance import RunningTalk
 from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
@@ -50,7 +57,7 @@ FRAMES: Final = 10
 """Number of frames per animated diagram. Each frame is about 20 KB of SVG."""
 
 
-class Shot(Struct, frozen=True):
+class Screenshot(Struct, frozen=True):
     """The screenshot of a live diagram at one step of a slide."""
 
     slide_index: int
@@ -63,10 +70,10 @@ class Shot(Struct, frozen=True):
     caption: str
 
 
-class ShotCollector:
+class ScreenshotCollector:
     """Takes screenshots of the slides' live diagrams.
 
-    The collector saves the state of each step while `talk.check.check` runs, and renders the saved
+    The collector saves the state of each step while `talk.check.check_deck` runs, and renders the saved
     states afterward.
     """
 
@@ -79,9 +86,9 @@ class ShotCollector:
         utc_offset_us: int = 0,
         seed: int = 1,
     ) -> None:
-        self.film: Film = ()
+        self.film: BroadcastTraces = ()
         """The overlay animation, once it has been computed."""
-        self.flood: Flood = ()
+        self.flood: QueueHistories = ()
         self._size = width, height
         self._palette: Palette = palette
         self._zone_us = utc_offset_us
@@ -89,19 +96,21 @@ class ShotCollector:
         self._scenes: list[tuple[int, StageScene]] = []
         self._clock = _TalkClock()
 
-    def __call__(self, performance: Performance) -> None:
-        stage = stage_scene(
-            performance, utc_offset_us=self._zone_us, elapsed_s=self._clock.seconds(performance)
+    def __call__(self, performance: RunningTalk) -> None:
+        stage = capture_stage_scene(
+            performance,
+            utc_offset_us=self._zone_us,
+            elapsed_s=self._clock.elapsed_seconds(performance),
         )
         self._scenes.append((performance.director.place, stage))
 
-    def shots(self) -> list[Shot]:
+    def render_screenshots(self) -> list[Screenshot]:
         """Render the saved diagram states as screenshots.
 
         Each diagram gets one screenshot per caption, showing the last state with that caption. Each
         state paused by a `freeze` step also gets a screenshot.
         """
-        shots: list[Shot] = []
+        shots: list[Screenshot] = []
         for _, group in groupby(
             self._scenes,
             lambda item: (item[0], item[1].live, item[1].caption, item[1].scene.frozen),
@@ -110,9 +119,9 @@ class ShotCollector:
             if stage.live is None:
                 continue
             scenes = self._animation_scenes(_diagram_only_scene(stage))
-            frames = _collapse_blank_rows([paint(scene, *self._size) for scene in scenes])
+            frames = _collapse_blank_rows([paint_slide(scene, *self._size) for scene in scenes])
             images = tuple(frame_to_svg(frame, self._palette) for frame in frames)
-            shots.append(Shot(index, stage.step, images, stage.caption))
+            shots.append(Screenshot(index, stage.step, images, stage.caption))
         return shots
 
     def _animation_scenes(self, stage: StageScene) -> Iterator[StageScene]:
@@ -140,7 +149,7 @@ class ShotCollector:
             return 0
         if diagram.kind == KIND:
             shown = (self.film[WAVES.index(diagram.subject)],) if diagram.subject else self.film
-            return sum(map(length_us, shown)) - PAUSE_US
+            return sum(map(playback_length_us, shown)) - PAUSE_US
         if diagram.kind == FLOOD:
             return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
         return QUIZ_US
@@ -169,7 +178,7 @@ def _collapse_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
     shortened = [Frame(empty.width, len(kept)) for _ in frames]
     for frame, copy in zip(frames, shortened, strict=True):
         copy.chars[:], copy.inks[:] = [frame.chars[y] for y in kept], [frame.inks[y] for y in kept]
-        copy.add_large_text(frame.words)
+        copy.add_alt_text(frame.words)
     return shortened
 
 
@@ -181,7 +190,7 @@ class _TalkClock:
         self._slide_us = 0
         self._visit = 0
 
-    def seconds(self, performance: Performance) -> int:
+    def elapsed_seconds(self, performance: RunningTalk) -> int:
         """Return the talk's elapsed time in seconds, counted from the start of the second slide.
 
         The caller must call this method at every step of the talk.
@@ -194,8 +203,8 @@ class _TalkClock:
         return (self._before_us + self._slide_us) // 1_000_000
 
 
-def stage_scene(
-    performance: Performance, *, utc_offset_us: int = 0, elapsed_s: int = 0
+def capture_stage_scene(
+    performance: RunningTalk, *, utc_offset_us: int = 0, elapsed_s: int = 0
 ) -> StageScene:
     """Return a snapshot of the performance for rendering."""
     view, now = performance.displayed_view_and_time
@@ -208,7 +217,7 @@ def stage_scene(
         zone_us=utc_offset_us,
         source=ON_STAGE,
     )
-    return performance.snapshot(scene, elapsed_s)
+    return performance.build_stage_scene(scene, elapsed_s)
 
 
 # --- the HTML page ---------------------------------------------------------------------------------
@@ -224,7 +233,9 @@ STATES: Final = {
 }
 
 
-def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, with_notes: bool = False) -> str:
+def page(
+    report: DeckReport, shots: Sequence[Screenshot], *, seed: int, with_notes: bool = False
+) -> str:
     """Return the HTML handout for a deck that has been checked.
 
     If `with_notes` is true, the handout includes the speaker notes.
@@ -235,7 +246,7 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, with_notes: bo
     slides = [replace(each, slide=with_heading_as_title(each.slide)) for each in report.slides]
     introduction = _subtitle_html(deck.sub_title)
     if slides and slides[0].slide.number == 1 and slides[0].slide.title in ("", deck_title(deck)):
-        introduction = _content_html(slides.pop(0), shots, with_notes=with_notes)
+        introduction = _slide_body_html(slides.pop(0), shots, with_notes=with_notes)
     if report.claims:
         summary = escape(f"{summary_line(report)}, seed {seed}")
         introduction += f'<p class="run">Measured when this page was exported: {summary}.</p>'
@@ -254,7 +265,7 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, with_notes: bo
 <body>
 <header id="top"><h1>{title}</h1>
 {introduction}</header>
-{_contents_html([slide.slide for slide in slides])}<main>
+{_table_of_contents_html([slide.slide for slide in slides])}<main>
 {"".join(sections)}</main>
 <script>
 {script}</script>
@@ -268,7 +279,7 @@ def _slide_heading(slide: Slide) -> str:
     return slide_title(slide) or f"Slide {slide.number}"
 
 
-def _contents_html(slides: Sequence[Slide]) -> str:
+def _table_of_contents_html(slides: Sequence[Slide]) -> str:
     """Return the table of contents, grouped by the parts of the talk."""
     entries: list[tuple[str, Slide]] = []
     part = ""
@@ -290,19 +301,19 @@ def _contents_html(slides: Sequence[Slide]) -> str:
     return f'<nav id="contents"><h2>Contents</h2>{contents}</nav>\n' if slides else ""
 
 
-def _section_html(report: SlideReport, shots: Sequence[Shot], *, with_notes: bool) -> str:
+def _section_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
     slide = report.slide
     anchor, heading = f"slide-{slide.number}", _slide_heading(slide)
     part = f'<p class="part">{escape(slide.part)}</p>' if slide.part else ""
     return (
         f'<section id="{anchor}">{part}\n'
         f'<h2><a href="#{anchor}">{slide.number}.</a> {escape(heading)}</h2>\n'
-        f"{_content_html(report, shots, with_notes=with_notes)}"
+        f"{_slide_body_html(report, shots, with_notes=with_notes)}"
         '<p class="top"><a href="#contents">Contents</a></p></section>\n'
     )
 
 
-def _content_html(report: SlideReport, shots: Sequence[Shot], *, with_notes: bool) -> str:
+def _slide_body_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
     slide = report.slide
     spoken = strip_stage_directions(slide.notes) if with_notes else ""
     return "".join(
@@ -321,7 +332,7 @@ def _subtitle_html(text: str) -> str:
     return f'<p class="subtitle">{escape(text)}</p>\n' if text else ""
 
 
-def _figure_html(shot: Shot) -> str:
+def _figure_html(shot: Screenshot) -> str:
     kind = ' class="film"' if len(shot.frames) > 1 else ""
     caption = f"<figcaption>{escape(shot.caption)}</figcaption>" if shot.caption else ""
     return f'<figure{kind}><div class="scroll">{"".join(shot.frames)}</div>{caption}</figure>\n'
@@ -331,7 +342,7 @@ def _claims_html(report: SlideReport) -> str:
     if not report.results:
         return ""
     rows = [
-        f'<tr class="{"predicted" if j.is_predicted_failure else j.state}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
+        f'<tr class="{"predicted" if j.is_predicted_failure else j.state}"><td title="{STATES[j.state]}">{status_symbol(j)}</td>'
         f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(format_condition(j))}</td></tr>"
         for j in report.results
     ]
@@ -347,7 +358,7 @@ SIZE: Final = (100, 30)
 """Size of the screenshots, as (columns, rows)."""
 
 
-class PageExport:
+class TalkExporter:
     """Exports a talk as an HTML page or a notebook, for `--export`.
 
     The page's animations are computed while the deck is being checked.
@@ -356,13 +367,15 @@ class PageExport:
     def __init__(self, deck: Deck, args: argparse.Namespace) -> None:
         self._path: Path | None = args.export
         self._films = AnimationPlayer(args.seed)
-        self.collector: ShotCollector | None = None
+        self.collector: ScreenshotCollector | None = None
         """The scene collector, or None unless an HTML page was requested."""
         if self._path is not None and not self._is_notebook:
             # A simulated cluster has its own calendar, so the local time zone doesn't apply to it.
             zone_us = localtime().tm_gmtoff * 1_000_000 if args.real else 0
-            self.collector = ShotCollector(*SIZE, "light", utc_offset_us=zone_us, seed=args.seed)
-            self._films.begin(deck)
+            self.collector = ScreenshotCollector(
+                *SIZE, "light", utc_offset_us=zone_us, seed=args.seed
+            )
+            self._films.start_simulations(deck)
 
     @property
     def _is_notebook(self) -> bool:
@@ -370,7 +383,7 @@ class PageExport:
 
     async def wait_for_animations(self) -> None:
         if self.collector is not None:
-            self.collector.film, self.collector.flood = await self._films.results()
+            self.collector.film, self.collector.flood = await self._films.wait_for_simulations()
 
     def save(self, report: DeckReport, *, seed: int, with_notes: bool) -> None:
         if self._is_notebook and self._path is not None:
@@ -379,7 +392,7 @@ class PageExport:
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
-        shots = self.collector.shots()
+        shots = self.collector.render_screenshots()
         content = page(report, shots, seed=seed, with_notes=with_notes)
         cli_files.write_output_file(self._path, content)
         counts = f"{len(report.slides)} slides, {len(shots)} diagrams"

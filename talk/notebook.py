@@ -22,10 +22,10 @@ from typing import Final
 from talk.check import DeckReport, SlideReport
 from talk.deck.lint import strip_stage_directions
 from talk.deck.markdown import join_lines
-from talk.deck.model import Block, Run, Slide, Style
+from talk.deck.model import Block, Slide, Style, StyledRun
 from talk.deck.titles import deck_title, with_heading_as_title
 from talk.report import summary_line
-from talk.stage.claims import format_condition, format_measurement, mark_of
+from talk.stage.claims import format_condition, format_measurement, status_symbol
 
 ELIXIR: Final = ("elixir", "ex", "exs")
 FORCE_MARKDOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
@@ -153,7 +153,7 @@ def _format_list_item(block: Block) -> str:
     return f"{'  ' * block.depth}{mark} {text}"
 
 
-def _format_line(runs: Sequence[Run], links: Iterator[str]) -> str:
+def _format_line(runs: Sequence[StyledRun], links: Iterator[str]) -> str:
     """Convert styled text to Markdown. Each run with the style `link` consumes one URL."""
     parts: list[str] = []
     for text, style in runs:
@@ -182,6 +182,7 @@ def _claims_table(report: SlideReport) -> str:
     if not report.results:
         return ""
     rows = [
-        (mark_of(j), j.text, format_measurement(j), format_condition(j)) for j in report.results
+        (status_symbol(j), j.text, format_measurement(j), format_condition(j))
+        for j in report.results
     ]
     return _format_table([("", "claim", "measured", "expected"), *rows])

@@ -25,7 +25,8 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 from msgspec import Struct, field
 
-from cluster.experiments.pairs.model import PairRecord
+from cluster.config import TimeUs
+from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
@@ -139,13 +140,13 @@ GAP_US: Final = 1_000
 """Gap between consecutive clusters in the recording's timeline, in microseconds."""
 
 
-class Rehearsal:
+class RehearsalRecorder:
     """A context manager that records one performance. After it exits, `timing` contains the
     measured durations.
     """
 
     def __init__(
-        self, path: Path, deck: Deck, now: int, clock: Callable[[], float] = monotonic
+        self, path: Path, deck: Deck, now: TimeUs, clock: Callable[[], float] = monotonic
     ) -> None:
         """Create the recording file. Raise `OSError` on failure, including when the file already
         exists.
@@ -156,7 +157,7 @@ class Rehearsal:
         self._slide_names = slide_names(deck.slides)
         self._clock = clock
         self._slide_started_s = clock()
-        self._pairs: dict[str, PairRecord] = {}
+        self._pairs: dict[str, ExperimentRecord] = {}
         self._offset_us = 0
         """Offset of the recording's timestamps from the current cluster's clock, in microseconds.
         """
@@ -170,28 +171,28 @@ class Rehearsal:
 
     @property
     def fact_count(self) -> int:
-        return self._recorder.facts
+        return self._recorder.fact_count
 
     # --- performance events ------------------------------------------------------------------------
 
-    def renewed(self, now: int, label: str) -> None:
+    def renewed(self, now: TimeUs, label: str) -> None:
         """Record that a new cluster replaced the previous one."""
         self._offset_us = max(0, self._last_us + GAP_US - now) if self._last_us else 0
-        self._write(lambda: self._recorder.switch_cluster(now, self._offset_us))
+        self._write_or_stop_recording(lambda: self._recorder.switch_cluster(now, self._offset_us))
         self._write_marker(f"{RENEWED}, {self._offset_us} later: {label}", now)  # verbatim
 
-    def folded(self, facts: Sequence[Fact], now: int) -> None:
-        self._write(lambda: self._recorder.observe(facts, now))
+    def folded(self, facts: Sequence[Fact], now: TimeUs) -> None:
+        self._write_or_stop_recording(lambda: self._recorder.record_facts(facts, now))
         self._last_us = max(self._last_us, now + self._offset_us)
 
-    def marked(self, label: str, now: int) -> None:
+    def marked(self, label: str, now: TimeUs) -> None:
         word, _, rest = label.partition(" ")
         if word == "slide" and rest.isdecimal():
             label = f"{label}: {self._slide_names[int(rest) - 1]}"
             self._slide_started_s = self._clock()
         self._write_marker(label, now)
 
-    def played(self, record: PairRecord) -> None:
+    def played(self, record: ExperimentRecord) -> None:
         self._pairs[record.name] = record
 
     def left(self, outcome: SlideOutcome) -> None:
@@ -203,10 +204,10 @@ class Rehearsal:
         self._write_marker(LEFT, outcome.left)
 
     def _write_marker(self, label: str, now: int) -> None:
-        self._write(lambda: self._recorder.add_mark(label, KIND, now))
+        self._write_or_stop_recording(lambda: self._recorder.add_mark(label, KIND, now))
         self._last_us = max(self._last_us, now + self._offset_us)
 
-    def _write(self, write: Callable[[], None]) -> None:
+    def _write_or_stop_recording(self, write: Callable[[], None]) -> None:
         """Call `write` to add data to the recording.
 
         If the write fails, for example because the disk is full, recording stops and the talk
@@ -222,20 +223,20 @@ class Rehearsal:
 
     # --- finishing ---------------------------------------------------------------------------------
 
-    def end(self) -> None:
+    def finish_recording(self) -> None:
         """Finish the recording, and save the experiment results next to it."""
-        self._write(self._recorder.end)
+        self._write_or_stop_recording(self._recorder.finish_file)
         self.timing = RehearsalTiming(self._slides, self._claims)
         if self._pairs and not self.error_message:
             experiment_results_path(self.path).write_bytes(msgspec.json.encode(self._pairs))
 
-    def __enter__(self) -> Rehearsal:
+    def __enter__(self) -> RehearsalRecorder:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         try:
             if kind is None or not issubclass(kind, OSError):
-                self.end()
+                self.finish_recording()
         finally:
             with suppress(OSError) if self.error_message else nullcontext():
                 self._recorder.close()

@@ -22,7 +22,7 @@ from cluster.facts import MessageDropped
 def test_the_code_decides_whether_secrets_differ(
     code: str, other_secret: bool, detail: str
 ) -> None:
-    assert MessageDropped("secret", "n2", detail, code).other_secret is other_secret
+    assert MessageDropped("secret", "n2", detail, code).is_secret_mismatch is other_secret
 
 
 @pytest.mark.parametrize(
@@ -33,4 +33,4 @@ def test_a_fact_of_an_earlier_release_is_classified_by_its_text(
     detail: str, other_secret: bool
 ) -> None:
     stored = msgspec.msgpack.encode(["msg.drop", "secret", "n2", detail])
-    assert msgspec.msgpack.decode(stored, type=MessageDropped).other_secret is other_secret
+    assert msgspec.msgpack.decode(stored, type=MessageDropped).is_secret_mismatch is other_secret

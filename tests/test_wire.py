@@ -106,6 +106,6 @@ def test_first_frame_of_an_unknown_peer_has_a_lower_size_limit() -> None:
     deframer = Deframer(100, first_frame_bytes_max=10)
     both = (2).to_bytes(4, "big") + b"hi" + (50).to_bytes(4, "big") + b"x" * 50
     assert [len(frame) for frame in deframer.feed(both)] == [2, 50]
-    deframer.restrict(10)
+    deframer.set_frame_limit(10)
     with pytest.raises(MalformedMessageError):
         deframer.feed((11).to_bytes(4, "big"))

@@ -55,12 +55,12 @@ class CodedWorld(simulator.World):
             host.open_requests.discard(request)
             asked[1](response)
 
-    def _on_process_exit(self, host: Host, *, silent: bool) -> None:
+    def _on_process_exit(self, host: Host, *, power_loss: bool) -> None:
         """Drop the pending requests of the node, so that they never get a response."""
         for request in host.open_requests:
             del self._pending_requests[request]
         host.open_requests.clear()
-        super()._on_process_exit(host, silent=silent)
+        super()._on_process_exit(host, power_loss=power_loss)
 
 
 class World:
@@ -128,7 +128,7 @@ class World:
     def until(self, condition: Callable[[], bool], seconds: float, what: str = "") -> float:
         """Run until the condition holds, and return the elapsed virtual time in seconds."""
         start = self.now
-        assert self._world.until(condition, int(seconds * SECOND)), (
+        assert self._world.run_until(condition, int(seconds * SECOND)), (
             f"not within {seconds} s: {what}"
         )
         return (self.now - start) / SECOND

@@ -16,11 +16,11 @@ from tui.keys import (
     footer_label,
     has_cut_links,
     is_available,
-    start_target,
+    node_to_restart,
 )
 from tui.names import Action, ScreenName
 from tui.scene import Scene
-from tui.status.state.system import engine_info, reports
+from tui.status.state.system import engine_info, reports_metric
 from tui.view.stepping import StepView
 
 
@@ -91,7 +91,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         urgent["undo"] = 0
     if controls_simulation(scene) and scene.simulated is not None and scene.simulated.paused:
         urgent["freeze"] = 0
-    useful = {a: rank for a, rank in _ranked_shortcuts(scene, screen).items() if a not in urgent}
+    useful = {a: rank for a, rank in _shortcut_priorities(scene, screen).items() if a not in urgent}
     return [
         *available(urgent),
         *_arrow_key_actions(scene, screen),
@@ -101,9 +101,9 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
 
 
 def _step_mode_actions(steps: StepView) -> list[FooterAction]:
-    is_message = isinstance(steps.choice, StepMessage)
+    is_message = isinstance(steps.selected_item, StepMessage)
     offered: list[tuple[object, str, tuple[str, ...], Action]] = [
-        (steps.choice, "enter", ("deliver",) if is_message else ("fire",), "node"),
+        (steps.selected_item, "enter", ("deliver",) if is_message else ("fire",), "node"),
         (is_message, "x", ("drop",), "drop"),
         (is_message, "h", ("hold",), "hold"),
         (steps.state.steps, "bksp", ("undo step", "undo"), "return"),
@@ -118,7 +118,7 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     rank = 3 if scene.selected and screen not in _VERTICAL else 1
     label = _VERTICAL.get(screen, "node")
     observed = scene.view.observed
-    shows_nodes = screen == "rooms" and not reports(scene.view, "rooms")
+    shows_nodes = screen == "rooms" and not reports_metric(scene.view, "rooms")
     arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
     if screen == "key" and engine_info(scene.view) is not None:
         return arrows * (len(scene.inspection.offered) > 1)
@@ -132,7 +132,7 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     return [*arrows, FooterAction("←→", labels, ("left", "right"), 1)] if labels else arrows
 
 
-def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
+def _shortcut_priorities(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     """Return the shortcuts that a screen's footer can show, in display order. Each shortcut maps to
     a priority. If the footer is too narrow, the shortcuts with the highest numbers are dropped.
     """
@@ -147,7 +147,7 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if screen == "key":
         return {"find": 1, "write": 1, "only": 3, "start": 4, "kill": 5, "replay": 6, **time}
     selected = scene.selected is not None
-    down = start_target(scene.view, scene.selected) is not None
+    down = node_to_restart(scene.view, scene.selected) is not None
     has_fault = down or has_cut_links(scene.view)
     ranks: dict[Action, int] = {"run": 0, "find": 1, "applications": 1, "start": 1, "log": 2}
     observed = scene.view.observed
@@ -173,7 +173,7 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     return ranks
 
 
-def fit_actions(
+def fit_action_labels(
     actions: Sequence[FooterAction],
     width: int,
     gap: int = 3,

@@ -178,7 +178,7 @@ SETS: Final[dict[GlyphSet, Glyphs]] = {
 }
 
 
-def mark_symbol_and_colour(glyphs: Glyphs, kind: str) -> tuple[str, str]:
+def event_symbol_and_colour(glyphs: Glyphs, kind: str) -> tuple[str, str]:
     """Return the symbol and the theme colour that represent this kind of event on the timeline."""
     match kind:
         case "fault" | "dead":

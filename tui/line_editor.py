@@ -89,18 +89,20 @@ def browse_history(line: TypedLine, history: list[str], step: int) -> TypedLine:
     return TypedLine(line.kind, text, len(text), history_index=back, draft=draft)
 
 
-def cycle_completion(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine:
+def cycle_completion(line: TypedLine, candidates: tuple[str, ...], step: int) -> TypedLine:
     """Return the line with the next (1) or previous (-1) completion, wrapping around at the ends."""
     if line.completion_index >= 0:
-        offered = line.completions
-    if not offered:
+        candidates = line.completions
+    if not candidates:
         return line
     current = line.completion_index
-    index = (current + step if current >= 0 else min(step, 0)) % len(offered)
-    text = offered[index]
-    if len(offered) == 1:  # A unique completion is accepted, and the next argument can follow.
+    index = (current + step if current >= 0 else min(step, 0)) % len(candidates)
+    text = candidates[index]
+    if len(candidates) == 1:  # A unique completion is accepted, and the next argument can follow.
         return TypedLine(line.kind, f"{text} ", len(text) + 1)
-    return replace(line, text=text, cursor=len(text), completions=offered, completion_index=index)
+    return replace(
+        line, text=text, cursor=len(text), completions=candidates, completion_index=index
+    )
 
 
 Completer = Callable[[str], tuple[str, ...]]
@@ -123,7 +125,7 @@ class LineEditor:
     def open(self, kind: LineKind, text: str = "") -> None:
         self._set_current_line(TypedLine(kind, text, len(text)))
 
-    def key(self, key: str, character: str | None) -> TypedLine | None:
+    def handle_key(self, key: str, character: str | None) -> TypedLine | None:
         """Handle a key press. If it submits the line, close the editor and return the line."""
         line = self.line
         if line is None:

@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.history import HISTORY_CHECK, ClientOperation
+from cluster.config import TimeUs
 
 
 class OutcomeCounts(Struct, frozen=True):
@@ -54,24 +55,24 @@ _Outcome = Literal["ok", "failed", "maybe", "late"]
 NO_OUTAGE: Final = Outage(0, 0)
 
 
-class Availability:
+class AvailabilityTracker:
     """Computes availability and the longest outage incrementally, in bounded memory.
 
     The screens use this class while a cluster runs and `measure` uses it afterwards, so both report
     the same values. `bucket_us` is the width of a time bucket, and only the latest `buckets_max`
-    buckets are retained. A response that takes longer than `within_us` counts as late, unless
-    `within_us` is 0.
+    buckets are retained. A response that takes longer than `latency_max_us` counts as late, unless
+    `latency_max_us` is 0.
     """
 
     def __init__(
         self,
-        began: int,
+        began: TimeUs,
         bucket_us: int = HISTORY_CHECK.bucket_us,
-        within_us: int = 0,
+        latency_max_us: int = 0,
         buckets_max: int = HISTORY_CHECK.buckets_max,
     ) -> None:
         self._bucket_us = bucket_us
-        self._within_us = within_us
+        self._within_us = latency_max_us
         self._buckets: deque[OutcomeCounts] = deque([OutcomeCounts(began)])
         self._buckets_max = buckets_max
         self.total = OutcomeCounts(began)
@@ -80,31 +81,31 @@ class Availability:
         self._waiting_since: int | None = None
         """Earliest start time of an operation that has failed since the last success."""
 
-    def add(self, op: ClientOperation, waiting_since: int | None = None) -> None:
+    def record_operation(self, op: ClientOperation, pending_since_us: int | None = None) -> None:
         """Record a completed operation. Operations must be added in order of end time.
-        `waiting_since` is the start time of the oldest operation that is still in progress.
+        `pending_since_us` is the start time of the oldest operation that is still in progress.
         """
         is_late = op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked
         outcome = "late" if is_late else op.outcome
-        self.total = _count_outcome(self.total, outcome)
+        self.total = _with_outcome_added(self.total, outcome)
         index = self._bucket_index(op.invoked)
         if index >= 0:
-            self._buckets[index] = _count_outcome(self._buckets[index], outcome)
+            self._buckets[index] = _with_outcome_added(self._buckets[index], outcome)
         since = op.invoked if self._waiting_since is None else self._waiting_since
         self._waiting_since = min(since, op.invoked)
         if outcome == "ok":
-            self.longest = self.longest_outage(op.ended, waiting_since)
+            self.longest = self.longest_outage(op.ended, pending_since_us)
             self._served_at, self._waiting_since = op.ended, None
 
     def buckets(self) -> tuple[OutcomeCounts, ...]:
         """Return the retained time buckets, oldest first and without gaps."""
         return tuple(self._buckets)
 
-    def current_outage(self, now: int, waiting_since: int | None = None) -> Outage:
-        """Return the current outage, which has zero length if there is none. `waiting_since` is the
+    def current_outage(self, now: int, pending_since_us: int | None = None) -> Outage:
+        """Return the current outage, which has zero length if there is none. `pending_since_us` is the
         start time of the oldest operation that is still in progress.
         """
-        since = [at for at in (self._waiting_since, waiting_since) if at is not None]
+        since = [at for at in (self._waiting_since, pending_since_us) if at is not None]
         return Outage(max(self._served_at, min(since)), now) if since else Outage(now, now)
 
     def longest_outage(self, now: int, waiting_since: int | None = None) -> Outage:
@@ -112,7 +113,7 @@ class Availability:
         current = self.current_outage(now, waiting_since)
         return current if current.duration_us > self.longest.duration_us else self.longest
 
-    def _bucket_index(self, at: int) -> int:
+    def _bucket_index(self, at: TimeUs) -> int:
         """Return the index of the bucket for the time `at`, adding buckets as needed. Return -1 if
         that bucket has been discarded.
         """
@@ -131,7 +132,7 @@ class Availability:
         return max(index, -1)
 
 
-def _count_outcome(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
+def _with_outcome_added(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
     if outcome == "ok":  # This is the common case, and `replace` is slower.
         return OutcomeCounts(bucket.began, bucket.ok + 1, bucket.failed, bucket.maybe, bucket.late)
     return replace(bucket, **{outcome: getattr(bucket, outcome) + 1})

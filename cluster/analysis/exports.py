@@ -231,7 +231,7 @@ def _build_elle_file(
     model: ElleModel,
     key: str,
     history: list[JepsenOp],
-    included: list[JepsenOp],
+    exported_ops: list[JepsenOp],
     encode_value: Callable[[JepsenOp], object],
 ) -> ElleFile:
     start = history[0].at if history else 0
@@ -244,11 +244,11 @@ def _build_elle_file(
             "time": (op.at - start) * 1_000,
             "index": index,
         }
-        for index, op in enumerate(included)
+        for index, op in enumerate(exported_ops)
     ]
     text = "[" + ",\n".join(_encode(row).decode() for row in rows) + "]\n"
     suffix = "-" + re.sub(r"[^A-Za-z0-9_-]", "_", key)[:60] if key else ""
-    exported, total = (sum(op.kind == "invoke" for op in ops) for ops in (included, history))
+    exported, total = (sum(op.kind == "invoke" for op in ops) for ops in (exported_ops, history))
     return ElleFile(f"{model}{suffix}.json", model, text, exported, total - exported)
 
 
@@ -304,7 +304,9 @@ def _in_causal_order(
     next.
     """
     while facts_by_node:
-        ready = [node for node, row in facts_by_node.items() if not _awaits_send(row[0], unsent)]
+        ready = [
+            node for node, row in facts_by_node.items() if not _is_receipt_of_unsent(row[0], unsent)
+        ]
         # If the facts are contradictory (a message is received before it is sent), continue anyway.
         node = min(ready or facts_by_node, key=lambda node: (facts_by_node[node][0].at, node))
         fact = facts_by_node[node].popleft()
@@ -315,7 +317,7 @@ def _in_causal_order(
         yield fact
 
 
-def _awaits_send(fact: Fact, unsent: set[MessageId]) -> bool:
+def _is_receipt_of_unsent(fact: Fact, unsent: set[MessageId]) -> bool:
     return isinstance(fact.payload, MessageReceived) and _message_id(fact) in unsent
 
 

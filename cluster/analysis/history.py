@@ -15,7 +15,7 @@ from typing import Final, Generic, Literal, TypeVar
 from msgspec import Struct
 
 from cluster.analysis.masters import MasterSpan
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.values.members import NOBODY, NodeId
 
 OperationKind = Literal["write", "read", "delete", "count", "add", "remove", "call"]
@@ -78,17 +78,17 @@ class ClientOperation(Struct):
         return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
 
     @property
-    def applied_no_later_than(self) -> int:
+    def applied_no_later_than(self) -> TimeUs:
         """Time after which the operation can no longer take effect, or `NEVER` if there is no such
         time.
         """
         return self.ended if self.outcome == "ok" and not self.retried else NEVER
 
 
-Recorded = TypeVar("Recorded", bound=ClientOperation)
+OperationT = TypeVar("OperationT", bound=ClientOperation)
 
 
-class OperationLog(Generic[Recorded]):
+class OperationLog(Generic[OperationT]):
     """A log of all client operations of one run and their results.
 
     Clients call `begin` and `end` as the operations happen. Checkers read the same operation
@@ -99,19 +99,19 @@ class OperationLog(Generic[Recorded]):
         """Create an empty log. `kept_max` is the number of completed operations to retain. If it is
         None, the log retains all operations.
         """
-        self.operations: dict[int, Recorded] = {}
+        self.operations: dict[int, OperationT] = {}
         """Operations by number, in order of invocation."""
-        self.changes: dict[str, list[Recorded]] = {}
+        self.changes: dict[str, list[OperationT]] = {}
         """Operations other than reads, by key and in order of invocation."""
         self.complete = True
         """Whether the log still contains every operation."""
         self._kept_max = kept_max
         self._last_number = 0
-        self._pending: dict[int, Recorded] = {}
-        self._ended: deque[Recorded] = deque()
-        self._writers: dict[tuple[str, str], Recorded] = {}
+        self._pending: dict[int, OperationT] = {}
+        self._ended: deque[OperationT] = deque()
+        self._writers: dict[tuple[str, str], OperationT] = {}
 
-    def begin(self, operation: Recorded) -> Recorded:
+    def begin(self, operation: OperationT) -> OperationT:
         """Record the start of an operation and assign its number. A write or an add that has no
         value is given a unique one.
         """
@@ -128,9 +128,9 @@ class OperationLog(Generic[Recorded]):
 
     def end(
         self,
-        operation: Recorded,
+        operation: OperationT,
         outcome: OperationOutcome,
-        at: int,
+        at: TimeUs,
         read_values: tuple[str, ...] = (),
     ) -> None:
         """Record the outcome of an operation. If the client gave up and the acknowledgement arrives
@@ -142,7 +142,7 @@ class OperationLog(Generic[Recorded]):
             while len(self._ended) > self._kept_max:
                 self._forget(self._ended.popleft())
 
-    def _forget(self, operation: Recorded) -> None:
+    def _forget(self, operation: OperationT) -> None:
         self.complete = False
         del self.operations[operation.number]
         self._writers.pop((operation.key, operation.value), None)
@@ -152,33 +152,33 @@ class OperationLog(Generic[Recorded]):
             if not key_changes:
                 del self.changes[operation.key]
 
-    def find_write(self, key: str, value: str) -> Recorded | None:
+    def find_write(self, key: str, value: str) -> OperationT | None:
         """Return the operation that wrote `value` to `key`, or None if there is none."""
         return self._writers.get((key, value))
 
-    def writes_that_produced(
-        self, key: str, values: Iterable[str], *, deleted: bool = False
+    def find_write_numbers(
+        self, key: str, values: Iterable[str], *, saw_tombstone: bool = False
     ) -> tuple[int, ...]:
         """Return the operation numbers of the writes that produced `values`, which a client has
         read from `key`.
 
-        Set `deleted` if the read returned a tombstone. A tombstone doesn't identify the delete that
+        Set `saw_tombstone` if the read returned a tombstone. A tombstone doesn't identify the delete that
         created it, so every delete of the key so far is included.
         """
         writers = (self.find_write(key, value) for value in values)
         numbers = [write.number for write in writers if write is not None]
-        if deleted:
+        if saw_tombstone:
             numbers += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
         return tuple(numbers)
 
-    def waiting_since(self, *, writes_only: bool = False) -> int | None:
+    def oldest_pending_start(self, *, writes_only: bool = False) -> TimeUs | None:
         """Return the start time of the oldest pending operation, or None. If `writes_only` is true,
         ignore reads.
         """
         pending = self._pending.values()
         return next((op.invoked for op in pending if op.is_mutation or not writes_only), None)
 
-    def counts(self) -> dict[str, int]:
+    def counts_by_outcome(self) -> dict[str, int]:
         """Return the number of operations with each outcome, and the number that are pending."""
         counts = {"ok": 0, "maybe": 0, "failed": 0, "pending": 0}
         for operation in self.operations.values():

@@ -33,6 +33,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.analysis.history import NEVER, ClientOperation
+from cluster.config import TimeUs
 
 
 class LostWrite(Struct, frozen=True):
@@ -81,14 +82,14 @@ class KeyHistory:
     """
 
     def __init__(
-        self, operations: Iterable[ClientOperation], *, siblings: bool, complete: bool
+        self, operations: Iterable[ClientOperation], *, keeps_siblings: bool, has_all_writes: bool
     ) -> None:
         ordered = sorted(operations, key=lambda op: (op.invoked, op.number))
         self.key = ordered[0].key if ordered else ""
         self.writes = [op for op in ordered if op.is_mutation]
         self.reads = [op for op in ordered if op.kind == "read" and op.outcome == "ok"]
         self.acknowledged = [op for op in self.writes if op.outcome == "ok"]
-        self._complete = complete
+        self._complete = has_all_writes
         self._indexes: dict[str, list[int]] = {}
         """Indexes in `writes` of the writes of each value."""
         for index, op in enumerate(self.writes):
@@ -96,26 +97,30 @@ class KeyHistory:
                 self._indexes.setdefault(op.value, []).append(index)
         deletes = [op for op in self.writes if op.kind == "delete" and op.may_have_applied]
         self._deletes_at = [op.invoked for op in deletes]
-        self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
+        self._resolution = (
+            _Siblings(self.writes, deletes) if keeps_siblings else _LastWriteWins(deletes)
+        )
 
     def find_lost_writes(self, final_values: Sequence[str]) -> list[LostWrite]:
         """Return the acknowledged writes to this key that were lost. `final_values` contains the key's
         values at the end of the run.
         """
-        horizon = self._superseded_up_to(final_values, NEVER)
-        lost = self._resolution.lost(self.acknowledged, horizon)
+        horizon = self._covered_writes(final_values, NEVER)
+        lost = self._resolution.lost_writes(self.acknowledged, horizon)
         return [LostWrite(op, tuple(final_values)) for op in lost]
 
     def find_stale_reads(self) -> list[StaleRead]:
         acknowledged = sorted(self.acknowledged, key=lambda op: op.ended)
         stale_reads: list[StaleRead] = []
         applied = 0
-        self._resolution.begin()
+        self._resolution.reset_acknowledged()
         for read in self.reads:
             while applied < len(acknowledged) and acknowledged[applied].ended < read.invoked:
                 self._resolution.record_acknowledged(acknowledged[applied])
                 applied += 1
-            missed = self._resolution.missed(self._superseded_up_to(read.read_values, read.ended))
+            missed = self._resolution.find_missed_write(
+                self._covered_writes(read.read_values, read.ended)
+            )
             if missed is not None:
                 stale_reads.append(StaleRead(read, missed))
         return stale_reads
@@ -137,7 +142,7 @@ class KeyHistory:
         ]
         return unexplained
 
-    def _classify_value(self, value: str, read_at: int) -> UnexplainedCode:
+    def _classify_value(self, value: str, read_at: TimeUs) -> UnexplainedCode:
         indexes = self._indexes.get(value)
         if indexes is None:
             return "never-written" if self._complete else ""
@@ -148,16 +153,18 @@ class KeyHistory:
             return "written-later"
         return ""
 
-    def _superseded_up_to(self, values: Sequence[str], read_at: int) -> int:
+    def _covered_writes(self, values: Sequence[str], read_at: TimeUs) -> _CoveredWrites:
         resolution = self._resolution
         deletes = bisect_right(self._deletes_at, read_at)
-        horizon = resolution.horizon_of_deletes(deletes, has_value=bool(values))
+        horizon = resolution.covered_by_deletes(deletes, has_value=bool(values))
         for value in values:
             indexes = self._indexes.get(value, ())
             if not indexes and not self._complete:
-                horizon = resolution.join(horizon, resolution.all)
+                horizon = resolution.union(horizon, resolution.all)
             for index in indexes:
-                horizon = resolution.join(horizon, resolution.horizon_of(index, self.writes[index]))
+                horizon = resolution.union(
+                    horizon, resolution.covered_by_write(index, self.writes[index])
+                )
         return horizon
 
 
@@ -176,29 +183,31 @@ class _LastWriteWins:
         """Element n is the horizon of the first n deletes."""
         self._latest: ClientOperation | None = None
 
-    def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:
-        return self.nothing if has_value else self._deletes[deletes]
+    def covered_by_deletes(self, count: int, *, has_value: bool) -> _CoveredWrites:
+        return self.nothing if has_value else self._deletes[count]
 
-    def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
+    def covered_by_write(self, index: int, write: ClientOperation) -> _CoveredWrites:  # noqa: ARG002
         return write.applied_no_later_than
 
-    def join(self, a: int, b: int) -> int:
+    def union(self, a: _CoveredWrites, b: _CoveredWrites) -> _CoveredWrites:
         return max(a, b)
 
-    def lost(self, acknowledged: list[ClientOperation], horizon: int) -> list[ClientOperation]:
+    def lost_writes(
+        self, acknowledged: list[ClientOperation], covered: _CoveredWrites
+    ) -> list[ClientOperation]:
         replaced = max((op.invoked for op in acknowledged), default=-1)
-        return [op for op in acknowledged if op.invoked > horizon and op.ended >= replaced]
+        return [op for op in acknowledged if op.invoked > covered and op.ended >= replaced]
 
-    def begin(self) -> None:
+    def reset_acknowledged(self) -> None:
         self._latest = None
 
     def record_acknowledged(self, write: ClientOperation) -> None:
         if self._latest is None or write.invoked > self._latest.invoked:
             self._latest = write
 
-    def missed(self, horizon: int) -> ClientOperation | None:
+    def find_missed_write(self, covered: _CoveredWrites) -> ClientOperation | None:
         latest = self._latest
-        return latest if latest is not None and latest.invoked > horizon else None
+        return latest if latest is not None and latest.invoked > covered else None
 
 
 class _Siblings:
@@ -226,36 +235,38 @@ class _Siblings:
             self._deletes.append(self._deletes[-1] | self._closures[self._indexes[op.number]])
         self._promised = 0
 
-    def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:  # noqa: ARG002
-        return self._deletes[deletes]
+    def covered_by_deletes(self, count: int, *, has_value: bool) -> _CoveredWrites:  # noqa: ARG002
+        return self._deletes[count]
 
-    def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
+    def covered_by_write(self, index: int, write: ClientOperation) -> _CoveredWrites:  # noqa: ARG002
         return self._closures[index]
 
-    def join(self, a: int, b: int) -> int:
+    def union(self, a: _CoveredWrites, b: _CoveredWrites) -> _CoveredWrites:
         return a | b
 
-    def lost(self, acknowledged: list[ClientOperation], horizon: int) -> list[ClientOperation]:
+    def lost_writes(
+        self, acknowledged: list[ClientOperation], covered: _CoveredWrites
+    ) -> list[ClientOperation]:
         replaced = 0
         for op in acknowledged:
             index = self._indexes[op.number]
             replaced |= self._closures[index] & ~(1 << index)
-        unaccounted = ~horizon & ~replaced
+        unaccounted = ~covered & ~replaced
         return [
             op
             for op in acknowledged
             if op.kind == "write" and unaccounted >> self._indexes[op.number] & 1
         ]
 
-    def begin(self) -> None:
+    def reset_acknowledged(self) -> None:
         self._promised = 0
 
     def record_acknowledged(self, write: ClientOperation) -> None:
         if write.kind == "write":
             self._promised |= 1 << self._indexes[write.number]
 
-    def missed(self, horizon: int) -> ClientOperation | None:
-        missing = self._promised & ~horizon
+    def find_missed_write(self, covered: _CoveredWrites) -> ClientOperation | None:
+        missing = self._promised & ~covered
         return self._writes[missing.bit_length() - 1] if missing else None
 
 

@@ -15,6 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     NodeStarted,
@@ -38,7 +39,7 @@ class MasterSpan(Struct, frozen=True):
     """End time in microseconds, or 0 if the node is still master."""
 
 
-Spans = tuple[MasterSpan, ...]
+MasterSpans = tuple[MasterSpan, ...]
 """A sequence of `MasterSpan` values, sorted by start time."""
 
 
@@ -54,11 +55,11 @@ class DiscardedWrites(Struct, frozen=True, gc=False):
 
 
 MASTER_FACTS: Final = frozenset((NodeStarted, ProcessObserved, TermBegan, TermEnded, SnapshotTaken))
-"""Payload types that `with_fact` handles. Check this set first, because most facts are irrelevant.
+"""Payload types that `update_master_spans` handles. Check this set first, because most facts are irrelevant.
 """
 
 
-def with_fact(spans: Spans, fact: Fact, resumed_term: int | None) -> Spans:
+def update_master_spans(spans: MasterSpans, fact: Fact, resumed_term: int | None) -> MasterSpans:
     """Return the periods in which each node was master, updated with one fact. Facts must be
     applied in time order.
 
@@ -86,15 +87,15 @@ def with_fact(spans: Spans, fact: Fact, resumed_term: int | None) -> Spans:
             return spans
 
 
-def find_open_span(spans: Spans, node: NodeId) -> MasterSpan | None:
+def find_open_span(spans: MasterSpans, node: NodeId) -> MasterSpan | None:
     return next((span for span in reversed(spans) if span.node == node and not span.ended), None)
 
 
-def _begin_span(spans: Spans, node: NodeId, term: int, at: int) -> Spans:
+def _begin_span(spans: MasterSpans, node: NodeId, term: int, at: TimeUs) -> MasterSpans:
     return spans if find_open_span(spans, node) else (*spans, MasterSpan(node, term, at))
 
 
-def _end_span(spans: Spans, node: NodeId, at: int) -> Spans:
+def _end_span(spans: MasterSpans, node: NodeId, at: TimeUs) -> MasterSpans:
     span = find_open_span(spans, node)
     if span is None:
         return spans
@@ -114,7 +115,7 @@ class MasterHistory:
         self._fixed = fixed_master
         self._paused: dict[NodeId, int] = {}
         """Term of each master whose process is paused."""
-        self.spans: Spans = ()
+        self.spans: MasterSpans = ()
         self.discards: list[DiscardedWrites] = []
 
     def apply_fact(self, fact: Fact) -> None:
@@ -131,10 +132,12 @@ class MasterHistory:
             term = span.term if span is not None else resumes_in
             if term is not None:
                 self._paused[subject] = term
-        self.spans = with_fact(self.spans, fact, 0 if subject == self._fixed else resumes_in)
+        self.spans = update_master_spans(
+            self.spans, fact, 0 if subject == self._fixed else resumes_in
+        )
 
 
-def clip_spans(spans: Spans, since: int, until: int) -> Spans:
+def clip_spans(spans: MasterSpans, since: TimeUs, until: TimeUs) -> MasterSpans:
     """Clip the periods in which nodes were master to the interval from `since` to `until`.
 
     Times are shifted so that `since` becomes 1. Time 0 is avoided because it marks a period that
@@ -148,7 +151,7 @@ def clip_spans(spans: Spans, since: int, until: int) -> Spans:
     return tuple(sorted(clipped, key=lambda span: (span.began, span.node)))
 
 
-def dual_master_us(spans: Iterable[MasterSpan], until: int) -> int:
+def dual_master_us(spans: Iterable[MasterSpan], until: TimeUs) -> int:
     """Return the total number of microseconds in which at least two nodes were master. Open spans
     end at `until`.
     """

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from cluster.analysis.availability import NO_OUTAGE, Availability, Outage, OutcomeCounts
+from cluster.analysis.availability import NO_OUTAGE, AvailabilityTracker, Outage, OutcomeCounts
 from cluster.analysis.history import HISTORY_CHECK, NEVER, RunHistory, group_by_key
 from cluster.analysis.losses import (
     KeyHistory,
@@ -48,7 +48,7 @@ class KeyMoves(Struct, frozen=True):
         return self.replicas_moved / self.replicas if self.replicas else 0.0
 
 
-def count_moves(
+def count_replica_moves(
     before: Mapping[str, tuple[NodeId, ...]], after: Mapping[str, tuple[NodeId, ...]]
 ) -> KeyMoves:
     """Count the replicas that moved between two maps from keys to owners. Keys that aren't in both
@@ -107,23 +107,23 @@ class RunMetrics(Struct, frozen=True):
 
 
 def compute_run_metrics(
-    history: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
+    history: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, latency_max_us: int = 0
 ) -> RunMetrics:
     """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
-    `within_us`.
+    `latency_max_us`.
     """
     operations = history.operations
     began = history.began or min((op.invoked for op in operations), default=0)
     last = max((max(op.invoked, op.ended) for op in operations), default=began)
     until = history.until or last
-    availability = Availability(began, bucket_us, within_us)
+    availability = AvailabilityTracker(began, bucket_us, latency_max_us)
     waiting = deque(sorted(operations, key=lambda op: (op.invoked, op.number)))
     completed: set[int] = set()
     for op in sorted(operations, key=lambda op: (op.ended or NEVER, op.number)):
         completed.add(op.number)
         while waiting and waiting[0].number in completed:
             waiting.popleft()
-        availability.add(op, waiting[0].invoked if waiting else None)
+        availability.record_operation(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
     writes = _check_writes(history)
     return RunMetrics(
@@ -142,7 +142,7 @@ def compute_run_metrics(
         unexplained_count=len(writes.unexplained),
         unexplained=tuple(writes.unexplained[: HISTORY_CHECK.examples_max]),
         counts_missing=writes.counts_missing,
-        moved=count_moves(history.owners_before, history.owners_after),
+        moved=count_replica_moves(history.owners_before, history.owners_after),
         dual_master_us=dual_master_us(history.master_spans, until),
         shared_terms=terms_with_several_masters(history.master_spans),
     )
@@ -165,7 +165,9 @@ def _check_writes(history: RunHistory) -> _WriteCheckResults:
             if key in history.totals:
                 checks.counts_missing += count_lost_increments(operations, history.totals[key])
             continue
-        key_history = KeyHistory(operations, siblings=history.siblings, complete=history.complete)
+        key_history = KeyHistory(
+            operations, keeps_siblings=history.siblings, has_all_writes=history.complete
+        )
         final = history.final.get(key)
         checks.acknowledged += len(key_history.acknowledged)
         checks.reads += len(key_history.reads)

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import HLC_AHEAD_US_MAX
+from cluster.config import HLC_AHEAD_US_MAX, DurationUs, TimeUs
 from cluster.facts import (
     Fact,
     HintsExpired,
@@ -53,17 +53,19 @@ class NodeClocks:
     def __init__(self) -> None:
         self._clocks: dict[NodeId, _ClockOffsetEstimate] = {}
 
-    def update_offset(self, node: NodeId, at: int, received_at: int) -> int | None:
-        """Record that a fact with the timestamp `at` arrived from `node` at the local time `received_at`.
+    def update_offset(
+        self, node: NodeId, sent_at: TimeUs, received_at: TimeUs
+    ) -> DurationUs | None:
+        """Record that a fact with the timestamp `sent_at` arrived from `node` at the local time `received_at`.
 
         If the estimate of the node's clock offset changes, return the new offset in microseconds,
         which is positive if the node's clock is ahead. Otherwise, return None.
         """
-        ahead = at - received_at
+        ahead = sent_at - received_at
         clock = self._clocks.get(node)
         if clock is None:
             clock = self._clocks[node] = _ClockOffsetEstimate(
-                significant_offset_us(at, received_at), ahead, received_at
+                significant_offset_us(sent_at, received_at), ahead, received_at
             )
             return clock.ahead_us or None
         clock.largest_us = max(clock.largest_us, ahead)
@@ -83,9 +85,9 @@ class NodeClocks:
         return clock.ahead_us if clock is not None else 0
 
 
-def significant_offset_us(at: int, received_at: int) -> int:
+def significant_offset_us(sent_at: TimeUs, received_at: TimeUs) -> int:
     """Return the offset `at - received_at` in microseconds, or 0 if it is too small to correct."""
-    return at - received_at if abs(at - received_at) > OFFSET_MIN_US else 0
+    return sent_at - received_at if abs(sent_at - received_at) > OFFSET_MIN_US else 0
 
 
 def to_local_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:

@@ -62,7 +62,7 @@ class NodeTotals(Struct):
             case PulseReported() as pulse:
                 self._add_metrics_report(pulse)
             case MemberChanged(claim=claim):
-                self.state_changes[claim.state.word] += 1
+                self.state_changes[claim.state.label] += 1
             case SuspicionRaised():
                 self.events["suspicions"] += 1
             case StallNoticed():

@@ -17,12 +17,12 @@ from hmac import compare_digest
 from pathlib import Path
 from typing import Final, Literal, get_args
 
-from cluster.api.http import Feed, HttpError, HttpRequest, Send
+from cluster.api.http import HttpError, HttpRequest, SendMessage, StreamProducer
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
-Right = Literal["read", "write", "hurt"]
-RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
+TokenScope = Literal["read", "write", "hurt"]
+RIGHTS: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
 """The scopes in ascending order. Each scope includes the preceding ones."""
 SCOPE_NAMES: Final = ("read", "write", "admin")
 """The standard name of each scope in `RIGHTS`."""
@@ -32,7 +32,7 @@ RECHECK_S: Final = 0.5
 """Seconds between two checks of the token file while a feed is open."""
 
 
-class Tokens:
+class AccessTokens:
     """The access tokens in a token file, which is reloaded when it changes."""
 
     def __init__(self, path: Path) -> None:
@@ -42,7 +42,7 @@ class Tokens:
         """Whether the last attempt to read the file failed, for example for lack of file
         descriptors.
         """
-        self._feeds: dict[asyncio.Future[None], tuple[HttpRequest, Right]] = {}
+        self._feeds: dict[asyncio.Future[None], tuple[HttpRequest, TokenScope]] = {}
         """The task of each open feed, with the request that opened it and the scope that it needs."""
         self._recheck: asyncio.TimerHandle | None = None
 
@@ -75,23 +75,25 @@ class Tokens:
             )
         return tokens
 
-    def check(self, request: HttpRequest, right: Right) -> None:
-        """Raise HttpError unless the request has a token that includes the scope `right`."""
+    def require_scope(self, request: HttpRequest, scope: TokenScope) -> None:
+        """Raise HttpError unless the request has a token that includes the scope `scope`."""
         self._reload()
-        self._authorize(request, right)
+        self._authorize(request, scope)
 
-    def guard_stream(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
+    def close_stream_when_revoked(
+        self, feed: StreamProducer, request: HttpRequest, scope: TokenScope
+    ) -> StreamProducer:
         """Wrap a WebSocket stream with a continuous authorization check. The stream ends as soon as
-        the request's token no longer grants the scope `right`.
+        the request's token no longer grants the scope `scope`.
         """
 
-        async def stream_while_authorized(send: Send) -> None:
-            if not self._has_scope(request, right):
+        async def stream_while_authorized(send: SendMessage) -> None:
+            if not self._has_scope(request, scope):
                 return
             task = asyncio.ensure_future(feed(send))
-            self._feeds[task] = request, right
+            self._feeds[task] = request, scope
             if self._recheck is None:
-                self._schedule_recheck()
+                self._schedule_reload()
             try:
                 await task
             except asyncio.CancelledError:
@@ -106,11 +108,11 @@ class Tokens:
 
         return stream_while_authorized
 
-    def _schedule_recheck(self) -> None:
-        self._recheck = asyncio.get_running_loop().call_later(RECHECK_S, self._on_recheck)
+    def _schedule_reload(self) -> None:
+        self._recheck = asyncio.get_running_loop().call_later(RECHECK_S, self._on_reload_timer)
 
-    def _on_recheck(self) -> None:
-        self._schedule_recheck()
+    def _on_reload_timer(self) -> None:
+        self._schedule_reload()
         self._reload()
 
     def _reload(self) -> None:
@@ -132,14 +134,14 @@ class Tokens:
             if not self._has_scope(request, right):
                 task.cancel()
 
-    def _has_scope(self, request: HttpRequest, right: Right) -> bool:
+    def _has_scope(self, request: HttpRequest, scope: TokenScope) -> bool:
         try:
-            self._authorize(request, right)
+            self._authorize(request, scope)
         except HttpError:
             return False
         return True
 
-    def _authorize(self, request: HttpRequest, right: Right) -> None:
+    def _authorize(self, request: HttpRequest, scope: TokenScope) -> None:
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
         presented = token.strip().encode()
         granted = max(
@@ -157,7 +159,7 @@ class Tokens:
                     "doesn't use the Bearer scheme"
                 )
             raise HttpError(401, "no token", advice, {"WWW-Authenticate": "Bearer"})
-        if granted < RIGHTS.index(right):
-            required = SCOPE_NAMES[RIGHTS.index(right)]
+        if granted < RIGHTS.index(scope):
+            required = SCOPE_NAMES[RIGHTS.index(scope)]
             detail = f"the request requires the {required} scope, but the token has the {SCOPE_NAMES[granted]} scope"
             raise HttpError(403, "not allowed", detail)

@@ -15,6 +15,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
+from cluster.errors import ErrorText
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_file
 from cluster.text_files import SecretError, SecretFile
 
@@ -81,7 +82,7 @@ class Certificate:
             ) from None
         self.context.current = context
 
-    def check_files(self, now: datetime) -> str:
+    def reload_and_check_expiry(self, now: datetime) -> ErrorText:
         """Reload the certificate if its files have changed. Return a warning for the operator, or
         an empty string if there is none.
         """
@@ -112,6 +113,8 @@ class Certificate:
         Unix time in milliseconds.
         """
         while True:
-            if warning := self.check_files(datetime.fromtimestamp(wall_ms() / 1000, UTC)):
+            if warning := self.reload_and_check_expiry(
+                datetime.fromtimestamp(wall_ms() / 1000, UTC)
+            ):
                 LOG.warning(warning)
             await asyncio.sleep(CHECK_INTERVAL_S)

@@ -33,7 +33,7 @@ from cluster.values.crdt import Update
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context
-from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, encode_calls
+from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, frame_client_calls
 
 TIMEOUT_S: Final = 6.0
 """Default timeout of a call, in seconds. It is longer than the node's own timeouts (5 seconds for a
@@ -43,8 +43,8 @@ CONNECT_S: Final = 1.0
 CALLS_OPEN_MAX: Final = 1_024
 """Maximum number of concurrent calls, which equals the node's limit for one connection."""
 
-Call = PutRequest | DeleteRequest | GetRequest | UpdateRequest
-Answer = WriteResponse | ReadResponse | Refusal | RoomResponse
+KeyRequest = PutRequest | DeleteRequest | GetRequest | UpdateRequest
+CallResponse = WriteResponse | ReadResponse | Refusal | RoomResponse
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring, StreamCipher
@@ -53,17 +53,17 @@ if TYPE_CHECKING:
 class _Connection(asyncio.Protocol):
     """A connection to one node. Calls are sent in one batch per iteration of the event loop."""
 
-    def __init__(self, cluster: str, ring: Keyring | None, timeout_s: float) -> None:
+    def __init__(self, cluster: str, keyring: Keyring | None, timeout_s: float) -> None:
         self.greeted = asyncio.get_running_loop().create_future()
         """A future that completes when calls can be sent. That is immediate unless the cluster has
         a secret.
         """
         self._cluster = cluster
-        self._keyring = ring
+        self._keyring = keyring
         self._cipher: StreamCipher | None = None
         self._compound = False
         """Whether the node has announced that it accepts `Compound` messages."""
-        self.open: dict[int, asyncio.Future[Answer | None]] = {}
+        self.open: dict[int, asyncio.Future[CallResponse | None]] = {}
         """Pending calls by number. A result of None means that the connection broke or the call
         timed out.
         """
@@ -80,11 +80,13 @@ class _Connection(asyncio.Protocol):
         """One entry per batch: its deadline, and the number of its last call."""
         self._timer: asyncio.TimerHandle | None = None
 
-    def call(self, number: int, request: Call | RoomRequest) -> asyncio.Future[Answer | None]:
-        call = encode_call(ClientCall(number, request, compound=True))
-        response: asyncio.Future[Answer | None] = self._loop.create_future()
-        self.open[number] = response
-        self._last_number = number
+    def call(
+        self, call_id: int, request: KeyRequest | RoomRequest
+    ) -> asyncio.Future[CallResponse | None]:
+        call = encode_call(ClientCall(call_id, request, compound=True))
+        response: asyncio.Future[CallResponse | None] = self._loop.create_future()
+        self.open[call_id] = response
+        self._last_number = call_id
         if not self._outbox:
             self._loop.call_soon(self._flush)
         self._outbox.append(call)
@@ -97,7 +99,7 @@ class _Connection(asyncio.Protocol):
 
     def _flush(self) -> None:
         if self._transport is not None and not self.closed:
-            calls = encode_calls(self._cluster, self._outbox, compound=self._compound)
+            calls = frame_client_calls(self._cluster, self._outbox, batch=self._compound)
             self._transport.write(calls if self._cipher is None else self._cipher.encrypt(calls))
             self._deadlines.append((self._loop.time() + self._timeout_s, self._last_number))
             if self._timer is None:
@@ -126,14 +128,14 @@ class _Connection(asyncio.Protocol):
             self.greeted.set_result(None)
         else:
             self._cipher = self._keyring.link(self._transport.write, dialled=True)
-            self._cipher.begin()
+            self._cipher.start_handshake()
             if self._cipher.can_send:
                 self.greeted.set_result(None)
 
     def data_received(self, data: bytes) -> None:
         try:
             if self._cipher is not None:
-                data = self._cipher.open(data)
+                data = self._cipher.decrypt(data)
                 if self._cipher.can_send and not self.greeted.done():
                     self.greeted.set_result(None)
             for frame in self._deframer.feed(data):
@@ -220,7 +222,7 @@ class PeerClient:
         response = await self.call(request)
         return response if isinstance(response, RoomResponse | Refusal) else _UNEXPECTED_RESPONSE
 
-    async def call(self, request: Call | RoomRequest) -> Answer:
+    async def call(self, request: KeyRequest | RoomRequest) -> CallResponse:
         """Send a request and return its response. Network failures are returned as values instead
         of being raised.
         """
@@ -304,10 +306,10 @@ class RingClient:
             for owners in table.owners
         ]
 
-    async def call(self, request: Call) -> Answer:
+    async def call(self, request: KeyRequest) -> CallResponse:
         """Send the request to each owner of its key in turn, until one of them is available."""
         owners = self._owners[partition_of(request.key, self._partitions)]
-        response: Answer = Refusal(503, "unreachable", "no owner of this key is known")
+        response: CallResponse = Refusal(503, "unreachable", "no owner of this key is known")
         for client in owners or self._clients.values():
             response = await client.call(request)
             if type(response) is not Refusal or response.status != 503:
@@ -335,9 +337,9 @@ _UNEXPECTED_RESPONSE: Final = Refusal(
 )
 
 
-def _expect_write(response: Answer) -> WriteResponse | Refusal:
+def _expect_write(response: CallResponse) -> WriteResponse | Refusal:
     return response if isinstance(response, (WriteResponse, Refusal)) else _UNEXPECTED_RESPONSE
 
 
-def _expect_read(response: Answer) -> ReadResponse | Refusal:
+def _expect_read(response: CallResponse) -> ReadResponse | Refusal:
     return response if isinstance(response, (ReadResponse, Refusal)) else _UNEXPECTED_RESPONSE

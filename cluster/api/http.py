@@ -37,9 +37,9 @@ NO_SNIFF_HEADERS: Final = {  # verbatim
 """Response headers that prevent a browser from sniffing or executing user-supplied content."""
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
-Send = Callable[[bytes | str], Awaitable[None]]
+SendMessage = Callable[[bytes | str], Awaitable[None]]
 """A function that sends one binary or text message, waiting while the client's buffer is full."""
-Feed = Callable[[Send], Awaitable[None]]
+StreamProducer = Callable[[SendMessage], Awaitable[None]]
 """A coroutine function that produces the messages of a WebSocket. The WebSocket is closed when it
 returns.
 """
@@ -59,9 +59,9 @@ class HttpRequest(Struct, frozen=True):
     headers: dict[str, str]
     body: bytes = b""
 
-    def parameters(self, *allowed: str) -> dict[str, str]:
+    def parse_query(self, *allowed_names: str) -> dict[str, str]:
         """Return the query parameters. Raise HttpError if the query is malformed or has a parameter
-        that isn't in `allowed`.
+        that isn't in `allowed_names`.
         """
         try:
             pairs = parse_qsl(
@@ -74,8 +74,8 @@ class HttpRequest(Struct, frozen=True):
                 "the query string is malformed. Use the form ?name=value&name=value",
             ) from None
         for name, _ in pairs:
-            if name not in allowed:
-                known = ", ".join(allowed) or "none"
+            if name not in allowed_names:
+                known = ", ".join(allowed_names) or "none"
                 raise HttpError(
                     400,
                     "unknown parameter",
@@ -112,23 +112,23 @@ class HttpError(Exception):
         self.detail = detail
         self.headers = headers or {}
 
-    def response(self, **more: object) -> HttpResponse:
+    def to_response(self, **more: object) -> HttpResponse:
         body = {"error": self.error, "detail": self.detail, **more}
         return HttpResponse(self.status, msgspec.json.encode(body), headers=self.headers)
 
 
-class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
+class UpgradeToStream(Exception):  # noqa: N818 - used for control flow, not as an error
     """An exception that a request handler raises to switch the connection to a WebSocket. `feed`
     then writes the messages.
 
-    If `lines` is true, the client may use plain HTTP instead. It then receives a streaming response
+    If `allow_ndjson` is true, the client may use plain HTTP instead. It then receives a streaming response
     with one message per line.
     """
 
-    def __init__(self, feed: Feed, *, lines: bool = False) -> None:
+    def __init__(self, feed: StreamProducer, *, allow_ndjson: bool = False) -> None:
         super().__init__("upgrade")
         self.feed = feed
-        self.lines = lines
+        self.lines = allow_ndjson
 
 
 def percent_decode(text: str, part_name: str) -> bytes:
@@ -243,14 +243,18 @@ class ServedNode(Protocol):
         ...
 
 
-async def submit_to_node(node: ServedNode, request: Request, answer: type[_Response]) -> _Response:
-    """Submit a request to the node and return its response, which must be of the type `answer`.
+async def submit_to_node(
+    node: ServedNode, request: Request, response_type: type[_Response]
+) -> _Response:
+    """Submit a request to the node and return its response, which must be of the type `response_type`.
     Raise HttpError if the node rejects the request.
     """
     response = await node.request(request)
     if isinstance(response, Refusal):
         raise HttpError(response.status, response.error, response.detail)
-    assert isinstance(response, answer), f"unexpected response type for {type(request).__name__}"
+    assert isinstance(response, response_type), (
+        f"unexpected response type for {type(request).__name__}"
+    )
     return response
 
 
@@ -298,7 +302,7 @@ def reject_partial_or_compressed(request: HttpRequest) -> None:
 
 
 async def serve_without_etag(
-    handler: Handler, api: ApiContext, argument: Any, request: HttpRequest
+    handler: Handler, api: ApiContext, path_parameter: Any, request: HttpRequest
 ) -> HttpResponse:
     """Serve a request for a resource that has no ETag. The handler is called only if the request's
     conditional headers, such as `If-Match`, are satisfied.
@@ -307,7 +311,7 @@ async def serve_without_etag(
         reject_partial_or_compressed(request)
     conditions = request.conditions()
     if conditions is None:
-        return await handler(api, argument, request)
+        return await handler(api, path_parameter, request)
     if_match, if_none_match = conditions.if_match, conditions.if_none_match
     no_match = if_match is not None and not if_match.wildcard
     only_if_absent = if_none_match is not None and if_none_match.wildcard
@@ -322,10 +326,10 @@ async def serve_without_etag(
         if if_match is not None or only_if_absent or conditions.dated:
             detail = "nothing was changed, because only /kv/KEY supports conditional writes"
             raise HttpError(501, "no conditions", detail)
-        return await handler(api, argument, request)
+        return await handler(api, path_parameter, request)
     try:
-        response = await handler(api, argument, request)
-    except Upgrade:
+        response = await handler(api, path_parameter, request)
+    except UpgradeToStream:
         if not (no_match or only_if_absent):
             raise
         response = HttpResponse(200, content_type=JSON_LINES)
@@ -370,7 +374,7 @@ class Route(Struct, frozen=True):
             raise HttpError(405, "method not allowed", usage, allow)
         return handler if self.tagged else partial(serve_without_etag, handler)
 
-    def split_path(self) -> tuple[str, str] | None:
+    def path_prefix_and_suffix(self) -> tuple[str, str] | None:
         """Return the parts of the path before and after its parameter, or None if it has no
         parameter.
         """

@@ -78,7 +78,7 @@ HANGS: Final = "takes connections and does not answer"  # verbatim
 """The two ways in which a node's HTTP API fails. Facts store these values, so they never change."""
 
 
-def origin(address: str) -> str:
+def base_url(address: str) -> str:
     """Return the URL scheme and authority for a node's HTTP address."""
     return f"https://{address}" if is_tls_enabled() else f"http://{address}"
 
@@ -137,7 +137,7 @@ class NodeRequests:
         """Make the node leave its cluster and exit."""
         await self._post_json("/command", {"command": "leave"})
 
-    async def drain(self, *, on: bool = True) -> None:
+    async def set_draining(self, *, on: bool = True) -> None:
         """Make the node transfer its partitions to other nodes and keep running. If `on` is false,
         let it own partitions again.
         """
@@ -149,13 +149,13 @@ class NodeRequests:
         """
         await self._post_json("/command", {"command": "forget", "nodes": nodes})
 
-    async def transfer(self, partition: int, do: str) -> None:
+    async def cancel_or_resume_transfer(self, partition: int, do: str) -> None:
         """Cancel or resume the transfer of one partition to this node. `do` is "cancel" or
         "resume".
         """
         await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
-    async def fault(self, kind: str, **fields: object) -> ActiveFaultDescriptions:
+    async def inject_fault(self, kind: str, **fields: object) -> ActiveFaultDescriptions:
         """Inject or heal a fault in the node's transport, and return the active faults."""
         reply = await self._post_json("/fault", {"kind": kind, **fields})
         return tuple(reply.json()["in_force"])
@@ -215,11 +215,11 @@ class HttpApiClient(NodeRequests):
     ) -> HttpReply:
         request = Request(method, path, body or b"", headers)
         try:
-            return await self._transport.send(self._address, request, once=False)
+            return await self._transport.send(self._address, request, at_most_once=False)
         except TransportError as error:
             raise _no_response_error(self._address, error.cause) from None
 
-    async def facts(self, since: EpochAndSeq | None = None) -> AsyncGenerator[list[Fact]]:
+    async def stream_facts(self, since: EpochAndSeq | None = None) -> AsyncGenerator[list[Fact]]:
         """Yield batches of the node's events as they occur. To resume a stream, pass the (epoch,
         seq) of the last received event as `since`. Otherwise, the stream starts with a snapshot.
         """

@@ -18,9 +18,9 @@ from cluster.api.http import (
     HttpRequest,
     HttpResponse,
     Route,
-    Send,
+    SendMessage,
     ServedNode,
-    Upgrade,
+    UpgradeToStream,
     json_response,
     submit_to_node,
 )
@@ -86,17 +86,17 @@ _commands: msgspec.json.Decoder[_Command] = msgspec.json.Decoder(_Command)
 _faults = msgspec.json.Decoder(_Fault)
 
 
-async def get_snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_snapshot(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Return a snapshot of the node's complete state."""
-    request.parameters()
+    request.parse_query()
     return _facts_response(request, await submit_to_node(api.node, SnapshotQuery(), Fact))
 
 
-async def get_recent_facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_recent_facts(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Return the recent events (facts) that the node keeps for investigating incidents, oldest
     first.
     """
-    request.parameters()
+    request.parse_query()
     return _facts_response(request, api.node.record())
 
 
@@ -109,7 +109,7 @@ async def post_command(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
     - `{"command": "forget", "nodes": ["n4"]}`
     - `{"command": "transfer", "partition": 17, "do": "cancel"}` (or `"resume"`)
     """
-    request.parameters()
+    request.parse_query()
     parsed = _decode_body(_commands, request.body)
     match parsed:
         case _Join():
@@ -130,7 +130,7 @@ async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
     """Inject or heal the fault in the request body, such as `{"kind": "cut", "peers": ["n2"],
     "direction": "both"}`.
     """
-    request.parameters()
+    request.parse_query()
     node = api.node
     if not node.config.faults_allowed:
         raise HttpError(
@@ -203,30 +203,30 @@ class FactWebSockets:
         self._node = node
         self._count = 0
 
-    def connect(self, request: HttpRequest) -> Upgrade:
-        since = _parse_since_cursor(request.parameters("since").get("since", ""))
+    def connect(self, request: HttpRequest) -> UpgradeToStream:
+        since = _parse_since_cursor(request.parse_query("since").get("since", ""))
         if self._count >= OBSERVERS_MAX:
             raise HttpError(
                 503,
                 "too many observers",
                 f"the node already has the maximum of {OBSERVERS_MAX} observers",
             )
-        return Upgrade(partial(self._stream_to_observer, since=since))
+        return UpgradeToStream(partial(self._stream_to_observer, since=since))
 
-    async def _stream_to_observer(self, send: Send, since: EpochAndSeq | None) -> None:
+    async def _stream_to_observer(self, send: SendMessage, since: EpochAndSeq | None) -> None:
         if self._count >= OBSERVERS_MAX:
             # Concurrent connections reached the limit. A retry gets the error from `connect`.
             return
         self._count += 1
         try:
             facts = self._node.observe(since)
-            while await _send_next_batch(send, facts):  # noqa: ASYNC110 - `_send_next_batch` waits for facts
+            while await _try_send_next_batch(send, facts):  # noqa: ASYNC110 - `_try_send_next_batch` waits for facts
                 await asyncio.sleep(GATHER_S)
         finally:
             self._count -= 1
 
 
-async def _send_next_batch(send: Send, facts: FactReader) -> bool:
+async def _try_send_next_batch(send: SendMessage, facts: FactReader) -> bool:
     batch = await facts.read(FACTS_PER_MESSAGE_MAX)
     if batch:
         await send(_encode(batch))
@@ -246,7 +246,7 @@ def _parse_since_cursor(text: str) -> EpochAndSeq | None:
     return int(epoch), int(seq)
 
 
-async def stream_facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def stream_facts(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Switch the connection to a WebSocket that streams the node's events (see `FactWebSockets`)."""
     raise api.get_shared_instance(FactWebSockets).connect(request)
 
@@ -264,18 +264,18 @@ def _facts_response(request: HttpRequest, content: Fact | list[Fact]) -> HttpRes
     """Encode facts as MessagePack if the client accepts it, and otherwise as JSON with field names."""
     if MESSAGE_PACK in request.headers.get("accept", ""):
         return HttpResponse(200, msgspec.msgpack.encode(content), MESSAGE_PACK)
-    return json_response(with_field_names(content))
+    return json_response(structs_to_dicts(content))
 
 
-def with_field_names(value: Any) -> Any:
+def structs_to_dicts(value: Any) -> Any:
     """Convert Structs recursively to dictionaries, keyed by the stored field names. On the wire,
     they are encoded as arrays.
     """
     if isinstance(value, Struct):
         names = zip(value.__struct_encode_fields__, value.__struct_fields__, strict=True)
-        fields = {key: with_field_names(getattr(value, name)) for key, name in names}
+        fields = {key: structs_to_dicts(getattr(value, name)) for key, name in names}
         tag = value.__struct_config__.tag
         return {"type": tag, **fields} if tag is not None else fields
     if isinstance(value, (tuple, list)):
-        return [with_field_names(item) for item in value]
+        return [structs_to_dicts(item) for item in value]
     return value

@@ -62,29 +62,29 @@ from cluster.messages import (
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_satisfied
 from cluster.store.operations import WriteRequest
 from cluster.undecodable import UNDECODABLE
-from cluster.values.crdt import TYPES, Shown, TypeName, Update, to_json_value, type_name
+from cluster.values.crdt import TYPES, CrdtJsonValue, TypeName, Update, to_json_value, type_name
 from cluster.values.members import NodeId
 from cluster.values.rooms import decode_checkpoint
-from cluster.values.typed_records import decode, type_and_value
+from cluster.values.typed_records import decode_crdt_state, type_and_value
 from cluster.values.versions import (
     ClientContext,
     Context,
-    CopyShown,
     Kind,
-    RoomCopyShown,
+    ReplicaJson,
+    RoomRecordJson,
     Sibling,
-    SiblingShown,
+    SiblingJson,
     Versions,
     live_siblings,
     node_of_actor,
 )
 
 
-def parse_update(kind: str, body: bytes) -> Update:
-    """Parse a request body as a change to a typed value. `kind` is the name of the type, such as
+def parse_crdt_update(crdt_type: str, body: bytes) -> Update:
+    """Parse a request body as a change to a typed value. `crdt_type` is the name of the type, such as
     "counter".
     """
-    crdt = next((crdt for name, crdt in TYPES.items() if name == kind), None)
+    crdt = next((crdt for name, crdt in TYPES.items() if name == crdt_type), None)
     if crdt is None:
         known = ", ".join(TYPES)
         raise HttpError(
@@ -93,11 +93,11 @@ def parse_update(kind: str, body: bytes) -> Update:
     try:
         return crdt.change(body)
     except UNDECODABLE as error:
-        detail = f"invalid {kind} update: {error}. Use a body such as {crdt.examples}"
+        detail = f"invalid {crdt_type} update: {error}. Use a body such as {crdt.examples}"
         raise HttpError(400, "bad update", detail) from None
 
 
-def encode_typed_value(kind: TypeName, value: Shown) -> bytes:
+def encode_typed_value(kind: TypeName, value: CrdtJsonValue) -> bytes:
     """Encode a typed value, such as a counter or a set, as JSON."""
     body: dict[str, object] = {"type": kind, "value": value}
     if kind == "lww":
@@ -111,14 +111,14 @@ length.
 """
 
 
-async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpResponse:
+async def read_local_replica(node: ServedNode, key: bytes, request: HttpRequest) -> HttpResponse:
     """Return this node's own replica of a key, with the metadata of each version.
 
     This route is for comparing replicas. It doesn't contact other nodes, perform read repair or
     require a quorum. The status is always 200, and the list of siblings is empty if the node
     doesn't store the key.
     """
-    if request.parameters("here") != {"here": "1"}:
+    if request.parse_query("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
@@ -126,18 +126,18 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     )
 
 
-def describe_replica(node: NodeId, is_owner: bool, versions: Versions) -> CopyShown:
+def describe_replica(node: NodeId, is_owner: bool, versions: Versions) -> ReplicaJson:
     """Describe the versions of a key that one node stores. The result is the response body for a
     read with `?here=1`.
     """
-    return CopyShown(
+    return ReplicaJson(
         node, is_owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
     )
 
 
-def _describe_sibling(sibling: Sibling) -> SiblingShown:
+def _describe_sibling(sibling: Sibling) -> SiblingJson:
     value = sibling.value
-    state = decode(sibling)
+    state = decode_crdt_state(sibling)
     record = decode_checkpoint(sibling)
     room = None
     kind: Kind = "value"
@@ -148,11 +148,13 @@ def _describe_sibling(sibling: Sibling) -> SiblingShown:
         kind = "room"
         state_bytes = len(record.state) if record.state is not None else -1
         token = record.token
-        room = RoomCopyShown(record.behaviour, token.number, token.node, state_bytes, record.failed)
+        room = RoomRecordJson(
+            record.behaviour, token.number, token.node, state_bytes, record.failed
+        )
     elif state is not None:
         kind = type_name(state)
         text = str(to_json_value(state))[:SHOWN_BYTES_MAX]
-    return SiblingShown(
+    return SiblingJson(
         sibling.actor, sibling.counter, node_of_actor(sibling.actor), sibling.written_at, kind,
         sibling.content_type, len(value or b""), text, room,
     )  # fmt: skip
@@ -189,11 +191,11 @@ async def read_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRes
     """
     if "here" in request.query:
         return await serve_without_etag(_handle_local_read, api, key, request)
-    r, pr = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
+    r, pr = _parse_quorums(request.parse_query("r", "pr"), "r", "pr")
     conditions = request.conditions()
     get = GetRequest(key, r, pr, trace=_parse_trace_header(request))
     result = await submit_to_node(api.node, get, ReadResponse)
-    response = _value_response(result)
+    response = _read_result_to_http(result)
     if conditions is None or response.status != 200:
         return response
     condition = _to_precondition(conditions)
@@ -208,16 +210,16 @@ def _parse_trace_header(request: HttpRequest) -> bool | None:
 
 
 async def _handle_local_read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    return await read_copy(api.node, key, request)
+    return await read_local_replica(api.node, key, request)
 
 
 async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Store the request body under a key. `?w=` is the number of replicas that must persist it, and
     `?pw=` is how many of them must be owners.
     """
-    w, pw = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
+    w, pw = _parse_quorums(request.parse_query("w", "pw"), "w", "pw")
     reject_partial_content(request)
-    media = request.headers.get("content-type", RAW) + _content_coding_parameter(request)
+    media = request.headers.get("content-type", RAW) + _encoding_as_media_type_suffix(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
         detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
         raise HttpError(400, "bad header", detail)
@@ -226,10 +228,10 @@ async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRe
     trace = _parse_trace_header(request)
     write_id = parse_write_id(request, request.body, media, context)
     put = PutRequest(key, request.body, media, context, w, pw, trace=trace, write_id=write_id)
-    return _write_response(await _submit_write(api.node, put, condition))
+    return _write_result_to_http(await _submit_write(api.node, put, condition))
 
 
-def _content_coding_parameter(request: HttpRequest) -> str:
+def _encoding_as_media_type_suffix(request: HttpRequest) -> str:
     """Return the request's `Content-Encoding` as a media type parameter, such as ";
     content-coding=gzip". Return an empty string if the body isn't encoded.
     """
@@ -250,26 +252,26 @@ async def delete_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
     """Delete a key. Only the versions that the client has seen are deleted, as given by the causal
     context in the request. Without a context, nothing is deleted.
     """
-    w, pw = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
+    w, pw = _parse_quorums(request.parse_query("w", "pw"), "w", "pw")
     condition = _parse_write_precondition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     write_id = parse_write_id(request, context)
     tombstone = DeleteRequest(key, context, w, pw, write_id=write_id)
-    return _write_response(await _submit_write(api.node, tombstone, condition), deleted=True)
+    return _write_result_to_http(await _submit_write(api.node, tombstone, condition), deleted=True)
 
 
 async def update_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Update a typed value, such as a counter or a set. The request body contains the change, and
     `?type=` specifies the type.
     """
-    parameters = request.parameters("type", "w", "pw")
+    parameters = request.parse_query("type", "w", "pw")
     reject_partial_or_compressed(request)
-    change = parse_update(parameters.pop("type", ""), request.body)
+    change = parse_crdt_update(parameters.pop("type", ""), request.body)
     w, pw = _parse_quorums(parameters, "w", "pw")
     condition = _parse_write_precondition(api.node, request)
     write_id = parse_write_id(request, change)
     typed_change = UpdateRequest(key, change, w, pw, write_id=write_id)
-    return _write_response(await _submit_write(api.node, typed_change, condition))
+    return _write_result_to_http(await _submit_write(api.node, typed_change, condition))
 
 
 def _parse_write_precondition(node: ServedNode, request: HttpRequest) -> Precondition | None:
@@ -392,7 +394,7 @@ def _parse_quorums(parameters: dict[str, str], *names: str) -> tuple[int, ...]:
 # --- responses -----------------------------------------------------------------------------------
 
 
-def _value_response(response: ReadResponse) -> HttpResponse:
+def _read_result_to_http(response: ReadResponse) -> HttpResponse:
     siblings = live_siblings(response.versions)
     proof = _encode_quorum_header(
         "ok", response.replicas, response.primaries, response.out_of_reach
@@ -432,7 +434,7 @@ def _value_response(response: ReadResponse) -> HttpResponse:
 
 def _sibling_json(sibling: Sibling) -> dict[str, object]:
     value, content_type = sibling.value, sibling.content_type
-    state = decode(sibling)
+    state = decode_crdt_state(sibling)
     if state is not None:
         # A typed value that conflicts with a value of another type is encoded in the same way as
         # when it has no siblings.
@@ -446,7 +448,7 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
     }
 
 
-def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpResponse:
+def _write_result_to_http(response: WriteResponse, *, deleted: bool = False) -> HttpResponse:
     headers = {
         PROOF: _encode_quorum_header(response.outcome, response.replicas, response.primaries)
     }
@@ -468,25 +470,31 @@ def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpRe
     detail = response.detail or "too few replicas responded"
     detail += "; the write might still be applied" if is_uncertain else "; nothing was written"
     error = HttpError(503, "quorum not reached", detail, headers)
-    return error.response(**confirmation, may_still_land=is_uncertain)
+    return error.to_response(**confirmation, may_still_land=is_uncertain)
 
 
-def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
+def _surviving_versions_note(sibling_count: int, *, deleted: bool) -> str:
     """Return a note that explains to the client why other versions of the key remain after its
     write. Return an empty string if the write replaced all versions.
     """
     scope = f"only the versions in its {CONTEXT} header, which a read returns"
     if deleted:
-        return f"the key still has a value, because a delete removes {scope}" if siblings else ""
-    if siblings > 1:
+        return (
+            f"the key still has a value, because a delete removes {scope}" if sibling_count else ""
+        )
+    if sibling_count > 1:
         return f"the previous value was kept as a sibling, because a write replaces {scope}"
     return ""
 
 
 def _encode_quorum_header(
-    outcome: str, replicas: tuple[str, ...], primaries: int, unreachable: tuple[str, ...] = ()
+    outcome: str, replicas: tuple[str, ...], primary_count: int, unreachable: tuple[str, ...] = ()
 ) -> str:
-    proof: dict[str, object] = {"outcome": outcome, "replicas": replicas, "primaries": primaries}
+    proof: dict[str, object] = {
+        "outcome": outcome,
+        "replicas": replicas,
+        "primaries": primary_count,
+    }
     if unreachable:
         proof["out_of_reach"] = unreachable
     return msgspec.json.encode(proof).decode()

@@ -23,7 +23,7 @@ from cluster.api.http import (
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.values.members import MemberState, NodeId
-from cluster.values.snapshot import DurationBuckets, RoomState, bucket_midpoint
+from cluster.values.snapshot import DurationBuckets, RoomState, bucket_midpoint_us
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -37,13 +37,13 @@ precision of 6%.
 # --- liveness and readiness ------------------------------------------------------------------------
 
 
-async def get_health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_health(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Report whether the node is alive and ready.
 
     The status is 200 whenever the node can respond, and the body shows its readiness. With
     `?ready=1`, the status is 503 if the node isn't ready.
     """
-    parameters = request.parameters("ready")
+    parameters = request.parse_query("ready")
     if parameters not in ({}, {"ready": "1"}):
         raise HttpError(400, "bad number", "the 'ready' parameter must be 1 or omitted")
     response = await api.node.request(SnapshotQuery())
@@ -137,11 +137,11 @@ def _is_on_ring(state: SnapshotTaken) -> bool:
 # --- metrics -----------------------------------------------------------------------------------------
 
 
-async def get_metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_metrics(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Return the node's metrics in the Prometheus text format, or in OpenMetrics if the client
     requests it.
     """
-    request.parameters()
+    request.parse_query()
     # The import takes 50 ms and most nodes are never scraped, so defer it to the first request.
     from prometheus_client import CollectorRegistry, ProcessCollector
     from prometheus_client.exposition import choose_encoder
@@ -209,8 +209,12 @@ class NodeMetrics:
         )
 
     def _member_metrics(self) -> Iterator[Metric]:
-        known = [member.claim.state for member in self._state.members if not member.claim.forgotten]
-        states = {state.word: known.count(state) for state in MemberState}
+        known = [
+            member.claim.state
+            for member in self._state.members
+            if not member.claim.is_forcibly_removed
+        ]
+        states = {state.label: known.count(state) for state in MemberState}
         help_text = "Number of members in each state, according to this node."
         yield _gauge("members", help_text, states, "state")
         yield _gauge(
@@ -328,14 +332,17 @@ _counter = partial(_build_metric, "counter")
 def _cumulative_buckets(times: DurationBuckets) -> list[tuple[str, float]]:
     """Return the cumulative histogram: the number of operations at or below each bucket bound."""
     counts = [
-        (str(bound), float(sum(n for b, n in times.items() if bucket_midpoint(b) <= bound * 1e6)))
+        (
+            str(bound),
+            float(sum(n for b, n in times.items() if bucket_midpoint_us(b) <= bound * 1e6)),
+        )
         for bound in DURATIONS_S
     ]
     return [*counts, ("+Inf", float(sum(times.values())))]
 
 
 def _total_seconds(times: DurationBuckets) -> float:
-    return sum(bucket_midpoint(bucket) * count for bucket, count in times.items()) / 1e6
+    return sum(bucket_midpoint_us(bucket) * count for bucket, count in times.items()) / 1e6
 
 
 ROUTES: Final = (

@@ -47,7 +47,13 @@ from cluster.inputs import RoomsQuery
 from cluster.messages import BroadcastItem, RoomRequest, RoomResponse
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
-from cluster.values.rooms import BEHAVIOUR_NAME_PATTERN, ROOM_NAME_PATTERN, Keep, Token, room_topic
+from cluster.values.rooms import (
+    BEHAVIOUR_NAME_PATTERN,
+    ROOM_NAME_PATTERN,
+    Durability,
+    Token,
+    room_topic,
+)
 from cluster.values.snapshot import RoomRow, RoomState
 
 
@@ -91,7 +97,7 @@ class RoomJson(Struct, frozen=True):
     """Human-readable explanation of `error`."""
 
 
-class RoomsShown(Struct, frozen=True):
+class RoomListJson(Struct, frozen=True):
     """All rooms of a cluster, sorted by name. A name appears twice while two instances of the room
     are running.
     """
@@ -117,7 +123,7 @@ def describe_token(token: Token) -> FencingTokenJson:
     return FencingTokenJson(token.number, token.node, token.epoch)
 
 
-def describe_rooms(listing: ClusterRooms) -> RoomsShown:
+def describe_rooms(listing: ClusterRooms) -> RoomListJson:
     rooms = [
         RoomJson(
             room=row.room,
@@ -139,7 +145,7 @@ def describe_rooms(listing: ClusterRooms) -> RoomsShown:
     digest = rooms_digest(listing.rooms)
     silent: list[str] = list(listing.silent)
     unasked: list[str] = list(listing.unasked)
-    return RoomsShown(rooms, silent, digest, unasked, list(listing.removed), list(listing.heard))
+    return RoomListJson(rooms, silent, digest, unasked, list(listing.removed), list(listing.heard))
 
 
 def rooms_digest(rooms: Iterable[tuple[NodeId, RoomRow]]) -> str:
@@ -159,7 +165,7 @@ Act = Literal["call", "cast", "open", "close"]
 
 _NAME: Final = re.compile(ROOM_NAME_PATTERN, re.ASCII)
 _ACTS: Final[tuple[Act, ...]] = get_args(Act)
-_KEEPS: Final[tuple[Keep, ...]] = get_args(Keep)
+_KEEPS: Final[tuple[Durability, ...]] = get_args(Durability)
 
 
 def decode_room_name(escaped: str) -> str:
@@ -177,11 +183,11 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
     """Handle a POST request to a room. By default, the body is sent to the room as a message that
     expects a reply. `?act=` selects another action, such as closing the room.
     """
-    parameters = request.parameters("act", "behaviour", "keep", "again")
+    parameters = request.parse_query("act", "behaviour", "keep", "again")
     act: Act = parse_choice(parameters, "act", _ACTS, "call")
     idempotent = parse_flag(parameters, "again", "if the message is idempotent")
     if act == "close":
-        _reject_body(request, "close")
+        _require_empty_body(request, "close")
     for parameter in ("behaviour", "keep"):
         if act != "open" and parameter in parameters:
             raise HttpError(400, "unknown parameter", f"{parameter} is valid only with act=open")
@@ -192,7 +198,7 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
             "bad behaviour",
             "a behaviour name must have 1 to 32 lowercase letters, digits, hyphens or underscores",
         )
-    keep: Keep = parse_choice(parameters, "keep", _KEEPS, "checkpoint")
+    keep: Durability = parse_choice(parameters, "keep", _KEEPS, "checkpoint")
     limit = api.node.config.rooms.message_bytes_max
     if len(request.body) > limit:
         raise HttpError(
@@ -205,8 +211,8 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
 
 async def close_room(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Close a room and delete its state."""
-    request.parameters()
-    _reject_body(request, "a DELETE request")
+    request.parse_query()
+    _require_empty_body(request, "a DELETE request")
     room_request = RoomRequest(name, "close", write_id=parse_write_id(request, "close", b""))
     return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 
@@ -216,12 +222,12 @@ async def stream_room_events(api: ApiContext, name: str, request: HttpRequest) -
     raise api.get_shared_instance(TopicFeeds).connect(room_topic(name), request, encode_room_event)
 
 
-async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    request.parameters()
+async def list_rooms(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
+    request.parse_query()
     return json_response(describe_rooms(await submit_to_node(api.node, RoomsQuery(), ClusterRooms)))
 
 
-def _parse_name(_node: ServedNode, escaped: str) -> str:
+def _parse_room_name(_node: ServedNode, escaped: str) -> str:
     return decode_room_name(escaped)
 
 
@@ -231,18 +237,18 @@ ROUTES: Final = (
         "/rooms/NAME",
         {"POST": post_to_room, "DELETE": close_room},
         "use POST or DELETE with /rooms/NAME",
-        _parse_name,
+        _parse_room_name,
     ),
     Route(
         "/rooms/NAME/feed",
         {"GET": stream_room_events},
         "use GET with /rooms/NAME/feed",
-        _parse_name,
+        _parse_room_name,
     ),
 )
 
 
-def _reject_body(request: HttpRequest, action: str) -> None:
+def _require_empty_body(request: HttpRequest, action: str) -> None:
     if request.body:
         raise HttpError(400, "bad message", f"the {action} request must not have a body")
 

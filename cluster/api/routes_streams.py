@@ -29,10 +29,10 @@ from cluster.api.http import (
     HttpRequest,
     HttpResponse,
     Route,
-    Send,
+    SendMessage,
     ServedNode,
     TopicReader,
-    Upgrade,
+    UpgradeToStream,
     json_response,
     parse_flag,
     percent_decode,
@@ -52,7 +52,7 @@ from cluster.undecodable import UNDECODABLE, describe_validation_error
 from cluster.values.pipelines import FLOW_NAME_PATTERN, FlowEntry, FlowSpec
 from cluster.values.rooms import ROOM_NAME_PATTERN, ROOM_TOPICS
 
-Frame = Callable[[BroadcastItem], str]
+MessageEncoder = Callable[[BroadcastItem], str]
 """A function that encodes a message as the text frame that subscribers receive."""
 LISTENERS_MAX: Final = 384
 """Maximum number of subscribers per node. Each uses a connection, so the limit leaves connections
@@ -73,27 +73,31 @@ class TopicFeeds:
     def __init__(self, node: ServedNode) -> None:
         self._node = node
         self._count = 0
-        self._latest: tuple[BroadcastItem, Frame, str] | None = None
+        self._latest: tuple[BroadcastItem, MessageEncoder, str] | None = None
         """The most recent message with its encoder and frame, cached because many subscribers
         receive the same frame.
         """
 
-    def connect(self, topic: str, request: HttpRequest, encode: Frame | None = None) -> Upgrade:
+    def connect(
+        self, topic: str, request: HttpRequest, encode: MessageEncoder | None = None
+    ) -> UpgradeToStream:
         """Subscribe a client to a topic. Return the `Upgrade` that switches the connection to a
         stream of messages. `encode` encodes each message.
 
         With `?kept=1`, the stream starts with the messages that this node retains, so that a client
         can catch up after a failover.
         """
-        kept = parse_flag(request.parameters("kept"), "kept", "to start with the retained messages")
+        kept = parse_flag(
+            request.parse_query("kept"), "kept", "to start with the retained messages"
+        )
         if self._count >= LISTENERS_MAX:
             full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
-        feed = partial(self._stream_topic, topic, encode or topic_frame, with_history=kept)
-        return Upgrade(feed, lines=True)
+        feed = partial(self._stream_topic, topic, encode or encode_topic_message, with_history=kept)
+        return UpgradeToStream(feed, allow_ndjson=True)
 
     async def _stream_topic(
-        self, topic: str, encode: Frame, send: Send, *, with_history: bool
+        self, topic: str, encode: MessageEncoder, send: SendMessage, *, with_history: bool
     ) -> None:
         self._count += 1
         try:
@@ -110,7 +114,9 @@ class TopicFeeds:
         finally:
             self._count -= 1
 
-    async def _send_history(self, send: Send, topic: str, encode: Frame) -> set[_MessageId]:
+    async def _send_history(
+        self, send: SendMessage, topic: str, encode: MessageEncoder
+    ) -> set[_MessageId]:
         """Send the topic's retained messages, and return their identifiers."""
         response = await self._node.request(TopicQuery(topic))
         items = response.items if isinstance(response, TopicHistory) else ()
@@ -121,9 +127,9 @@ class TopicFeeds:
     async def _forward_messages(
         self,
         listener: TopicReader,
-        send: Send,
+        send: SendMessage,
         topic: str,
-        encode: Frame,
+        encode: MessageEncoder,
         already_sent: set[_MessageId],
     ) -> None:
         """Forward new messages to a subscriber until the node stops. Skip the messages in
@@ -142,7 +148,7 @@ class TopicFeeds:
             if not items:
                 return
 
-    def _encode_cached(self, item: BroadcastItem, encode: Frame) -> str:
+    def _encode_cached(self, item: BroadcastItem, encode: MessageEncoder) -> str:
         latest = self._latest
         if latest is None or latest[0] is not item or latest[1] is not encode:
             latest = self._latest = (item, encode, encode(item))
@@ -157,7 +163,7 @@ def _subscriber_limit_error() -> Refusal:
     )
 
 
-def topic_frame(item: BroadcastItem) -> str:
+def encode_topic_message(item: BroadcastItem) -> str:
     """Encode a topic message as the JSON frame that subscribers receive."""
     try:
         encoding, payload = "utf-8", item.payload.decode()
@@ -202,7 +208,7 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
         )
         raise HttpError(400, "reserved topic", detail)
     if parse_flag(
-        request.parameters("apart"), "apart", "to send a separate message to each subscriber"
+        request.parse_query("apart"), "apart", "to send a separate message to each subscriber"
     ):
         sent = await submit_to_node(api.node, ScatterCommand(topic, request.body), ScatterResult)
         remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
@@ -235,20 +241,20 @@ class PipelineListJson(Struct, frozen=True):
     """The stages that run on this node, each with `flow` and the fields of a `StageRow`."""
 
 
-async def list_pipelines(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def list_pipelines(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """List all data pipelines that this node knows about. The response also lists the pipeline
     stages that run on this node.
     """
-    request.parameters()
+    request.parse_query()
     known_flows = await submit_to_node(api.node, FlowQuery(), KnownFlows)
     flows = [_describe_pipeline(entry) for entry in known_flows.entries]
     stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
     return json_response(PipelineListJson(api.node.name, flows, stages))
 
 
-async def create_pipeline(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def create_pipeline(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     """Create a data pipeline. The request body is a `FlowSpec` as a JSON object."""
-    request.parameters()
+    request.parse_query()
     try:
         spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
@@ -259,7 +265,7 @@ async def create_pipeline(api: ApiContext, _rest: str, request: HttpRequest) -> 
 
 async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Stop a pipeline on all nodes."""
-    request.parameters()
+    request.parse_query()
     if not _FLOW_NAME.match(name):
         detail = (
             "a pipeline name must have 1 to 32 letters, digits or the characters _ . - and "

@@ -24,18 +24,18 @@ from aiohttp import HttpVersion10, HttpVersion11, WSCloseCode, web
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.api import routes_admin, routes_kv, routes_monitoring, routes_rooms, routes_streams
-from cluster.api.access import Right, Tokens
+from cluster.api.access import AccessTokens, TokenScope
 from cluster.api.http import (
     JSON_LINES,
     NO_SNIFF_HEADERS,
     ApiContext,
-    Feed,
     HttpError,
     HttpRequest,
     HttpResponse,
     Route,
     ServedNode,
-    Upgrade,
+    StreamProducer,
+    UpgradeToStream,
 )
 from cluster.client.heartbeat import HEARTBEAT_HEADER, HEARTBEAT_S
 
@@ -87,7 +87,7 @@ class HttpServer:
         self._runner = web.ServerRunner(self._server, shutdown_timeout=CLOSE_S)
 
     @property
-    def connections(self) -> int:
+    def connection_count(self) -> int:
         return len(self._server.connections)
 
     async def open(self, listener: socket.socket, tls: SSLContext | None) -> None:
@@ -104,10 +104,10 @@ class HttpServer:
     async def _handle_request(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
             parsed = _parse_head(request)
-            return _to_aiohttp_response(await self._handler(await self._with_body(request, parsed)))
+            return _to_aiohttp_response(await self._handler(await self._read_body(request, parsed)))
         except HttpError as error:
-            return _to_aiohttp_response(error.response())
-        except Upgrade as upgrade:
+            return _to_aiohttp_response(error.to_response())
+        except UpgradeToStream as upgrade:
             if upgrade.lines and "upgrade" not in request.headers:
                 return await _serve_line_stream(request, upgrade.feed)
             return await _serve_websocket(request, upgrade.feed)
@@ -115,15 +115,15 @@ class HttpServer:
             # Log the details of a handler's bug, but don't reveal them to the client.
             LOG.exception("internal error while handling an HTTP request:")
             defect = HttpError(500, "defect", "internal error. See the node's log for details")
-            return _to_aiohttp_response(defect.response())
+            return _to_aiohttp_response(defect.to_response())
 
-    async def _with_body(self, request: web.BaseRequest, parsed: HttpRequest) -> HttpRequest:
+    async def _read_body(self, request: web.BaseRequest, head: HttpRequest) -> HttpRequest:
         limit = f"the request body exceeds the limit of {self._body_bytes_max} bytes"
         if (request.content_length or 0) > self._body_bytes_max:
             raise HttpError(413, "body too long", limit)
         body = bytearray()
         try:
-            if parsed.headers.get("expect", "").lower() == "100-continue":
+            if head.headers.get("expect", "").lower() == "100-continue":
                 await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 request.writer.output_size = 0
             async with asyncio.timeout(REQUEST_S):
@@ -141,7 +141,7 @@ class HttpServer:
             raise HttpError(
                 400, "bad request", "the request body has invalid HTTP framing"
             ) from None
-        return HttpRequest(parsed.method, parsed.path, parsed.query, parsed.headers, bytes(body))
+        return HttpRequest(head.method, head.path, head.query, head.headers, bytes(body))
 
 
 class _Server(web.Server):
@@ -201,7 +201,7 @@ class _Connection(web.RequestHandler):
         if isinstance(exc, LineTooLong):
             status = 431
             detail = f"the request line or a header exceeds the limit of {HEAD_BYTES_MAX} bytes"
-        response = _to_aiohttp_response(HttpError(status, "bad request", detail).response())
+        response = _to_aiohttp_response(HttpError(status, "bad request", detail).to_response())
         response.force_close()
         return response
 
@@ -246,14 +246,14 @@ def _to_aiohttp_response(response: HttpResponse) -> web.Response:
     return web.Response(status=response.status, body=response.body, headers=headers)
 
 
-async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
+async def _serve_websocket(request: web.BaseRequest, feed: StreamProducer) -> web.StreamResponse:
     """Serve a WebSocket until the feed ends or the client disconnects."""
     ws = web.WebSocketResponse(compress=False, max_msg_size=CLIENT_MESSAGE_BYTES_MAX)
     if not ws.can_prepare(request):
         upgrade_headers = {"Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
         detail = "this route requires a WebSocket connection (protocol version 13)"
         return _to_aiohttp_response(
-            HttpError(426, "upgrade required", detail, upgrade_headers).response()
+            HttpError(426, "upgrade required", detail, upgrade_headers).to_response()
         )
     await ws.prepare(request)
     feeding = asyncio.create_task(_stream_to_websocket(ws, feed))
@@ -285,7 +285,7 @@ def _log_failure(task: asyncio.Task[None]) -> None:
         LOG.error("internal error while serving a WebSocket:", exc_info=error)
 
 
-async def _serve_line_stream(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
+async def _serve_line_stream(request: web.BaseRequest, feed: StreamProducer) -> web.StreamResponse:
     """Stream one line per message until the feed ends. aiohttp cancels this coroutine if the client
     disconnects.
     """
@@ -320,7 +320,7 @@ async def _serve_line_stream(request: web.BaseRequest, feed: Feed) -> web.Stream
     return response
 
 
-async def _stream_to_websocket(ws: web.WebSocketResponse, feed: Feed) -> None:
+async def _stream_to_websocket(ws: web.WebSocketResponse, feed: StreamProducer) -> None:
     with suppress(ConnectionError):
         await feed(lambda data: ws.send_str(data) if isinstance(data, str) else ws.send_bytes(data))
 
@@ -351,16 +351,20 @@ class HttpApi:
     """
 
     def __init__(
-        self, node: ServedNode, tokens: Tokens | None = None, tls: SSLContext | None = None
+        self, node: ServedNode, tokens: AccessTokens | None = None, tls: SSLContext | None = None
     ) -> None:
         self._tokens = tokens
         self._tls = tls
         self._context = ApiContext(node)
         self._server = HttpServer(self.handle, node.config.data.value_bytes_max)
         self._public = False
-        self._exact = {route.path: route for route in ROUTES if route.split_path() is None}
+        self._exact = {
+            route.path: route for route in ROUTES if route.path_prefix_and_suffix() is None
+        }
         parameterized = [
-            (*parts, route) for route in ROUTES if (parts := route.split_path()) is not None
+            (*parts, route)
+            for route in ROUTES
+            if (parts := route.path_prefix_and_suffix()) is not None
         ]
         self._parameterized = sorted(parameterized, key=lambda entry: -len(entry[1]))
         """Routes that have a parameter, with the path's prefix and suffix. Longer suffixes come
@@ -378,29 +382,29 @@ class HttpApi:
         await self._server.close()
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        if self._server.connections > CONNECTIONS_MAX:
+        if self._server.connection_count > CONNECTIONS_MAX:
             raise HttpError(
                 503,
                 "overload",
                 f"the node has more than {CONNECTIONS_MAX} HTTP connections. Try again later",
             )
         self._check_host_and_origin(request)
-        route, parameter = self._route(request.path)
+        route, parameter = self._match_route_and_parameter(request.path)
         tokens = None if route.right == "none" else self._tokens
-        scope: Right = "read" if request.method in ("GET", "HEAD") else "write"
+        scope: TokenScope = "read" if request.method in ("GET", "HEAD") else "write"
         if route.right == "hurt":
             scope = "hurt"
         if tokens is not None:
-            tokens.check(request, scope)
+            tokens.require_scope(request, scope)
         try:
             argument = route.argument(self._context.node, parameter)
             return await route.handler(request.method)(self._context, argument, request)
-        except Upgrade as upgrade:
+        except UpgradeToStream as upgrade:
             if tokens is not None:
-                upgrade.feed = tokens.guard_stream(upgrade.feed, request, scope)
+                upgrade.feed = tokens.close_stream_when_revoked(upgrade.feed, request, scope)
             raise
 
-    def _route(self, path: str) -> tuple[Route, str]:
+    def _match_route_and_parameter(self, path: str) -> tuple[Route, str]:
         """Return the route that matches a path, and the value of its path parameter. Raise
         HttpError if none matches.
         """
@@ -417,7 +421,7 @@ class HttpApi:
 
     def _check_host_and_origin(self, request: HttpRequest) -> None:
         host = request.headers.get("host", "")
-        if not self._public and not _is_loopback(_host_name(host)):
+        if not self._public and not _is_loopback(_strip_port(host)):
             raise HttpError(
                 403, "wrong host", "the Host header must be 127.0.0.1, [::1] or localhost"
             )
@@ -425,12 +429,12 @@ class HttpApi:
         if origin is None:
             return
         scheme, separator, site = origin.partition("://")
-        is_same_origin = site == host if self._public else _is_loopback(_host_name(site))
+        is_same_origin = site == host if self._public else _is_loopback(_strip_port(site))
         if not separator or scheme not in ("http", "https") or not is_same_origin:
             raise HttpError(403, "wrong origin", "cross-origin requests are not allowed")
 
 
-def _host_name(host: str) -> str:
+def _strip_port(host: str) -> str:
     """Return the host part of `name:port`, `[::1]:port` or `name`."""
     if host.startswith("["):
         return host[1:].partition("]")[0]

@@ -14,10 +14,10 @@ _IDENTIFIER: Final = re.compile(r"[!-~]{1,128}")
 _MILLISECONDS: Final = re.compile(r"[0-9]{1,12}")
 
 
-def parse_write_id(request: HttpRequest, *content: object) -> WriteId | None:
+def parse_write_id(request: HttpRequest, *content_to_hash: object) -> WriteId | None:
     """Return the identity of a write, or None if the client didn't send an identifier.
 
-    `content` describes the change. It is part of the identity, so a client that reuses an identifier
+    `content_to_hash` describes the change. It is part of the identity, so a client that reuses an identifier
     for another change doesn't lose that change.
     """
     identifier = request.headers.get(WRITE_ID_HEADER.lower())
@@ -27,10 +27,10 @@ def parse_write_id(request: HttpRequest, *content: object) -> WriteId | None:
     if identifier is None or not _IDENTIFIER.fullmatch(identifier):
         detail = f"{WRITE_ID_HEADER} must have 1 to 128 ASCII characters, without spaces"
         raise HttpError(400, "bad header", detail)
-    write_id = derive_write_id(identifier, *content)
+    write_id = derive_write_id(identifier, *content_to_hash)
     if age_ms is None:
         return write_id
     if not _MILLISECONDS.fullmatch(age_ms):
         detail = f"{REPEAT_HEADER} must be the number of milliseconds since the first attempt"
         raise HttpError(400, "bad header", detail)
-    return write_id.repeated(int(age_ms) * MS)
+    return write_id.for_retry(int(age_ms) * MS)

@@ -21,7 +21,7 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.operations import SUCCESS, Element, Keep, Key, TopicReader, ValueType
+from cluster.client.operations import SUCCESS, Durability, Element, Key, TopicReader, ValueType
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
 
@@ -77,7 +77,7 @@ class AsyncClient:
     async def close(self) -> None:
         """Close the client's connections. Close its subscriptions first."""
         self._closed = True
-        self._drop_inherited_transport()
+        self._reset_after_fork()
         if self._transport is not None:
             await self._transport.close()
 
@@ -148,7 +148,7 @@ class AsyncClient:
         behaviour: str | None = None,
         argument: object = None,
         *,
-        keep: Keep | None = None,
+        keep: Durability | None = None,
     ) -> RoomResult:
         """Open a room unless it is already open. See `Client.open_room`."""
         return await self._run(operations.open_room(self._nodes, name, behaviour, argument, keep))
@@ -209,7 +209,7 @@ class AsyncClient:
         async with self._turns:
             return await _run_operation(operation, transport.send)
 
-    def _drop_inherited_transport(self) -> None:
+    def _reset_after_fork(self) -> None:
         if self._pid != getpid():
             _inherited.append((self._transport, self._loop))
             self._pid, self._transport, self._loop = getpid(), None, None
@@ -220,7 +220,7 @@ class AsyncClient:
         if self._closed:
             raise RuntimeError("the client is closed")
         loop = asyncio.get_running_loop()
-        self._drop_inherited_transport()
+        self._reset_after_fork()
         if self._loop not in (None, loop):
             raise RuntimeError(
                 "the client belongs to another event loop. "
@@ -279,7 +279,7 @@ class AsyncSubscription:
             if line != HEARTBEAT_LINE and (message := self._reader.decode(line)):
                 return message
         if not self._closed:
-            self._reader.avoid(self._address)
+            self._reader.deprioritize_node(self._address)
         return None
 
     async def close(self) -> None:
@@ -310,7 +310,7 @@ class AsyncSubscription:
             stream.close()
         else:
             _inherited.append(stream)
-        self._reader.disconnected()
+        self._reader.on_disconnected()
 
 
 async def _run_operation(

@@ -35,9 +35,9 @@ proves that nothing was sent.
 class AsyncLineStream:
     """A streaming HTTP response that is read line by line."""
 
-    def __init__(self, response: aiohttp.ClientResponse, silence: StreamIdleTimer) -> None:
+    def __init__(self, response: aiohttp.ClientResponse, idle_timer: StreamIdleTimer) -> None:
         self._response = response
-        self._idle_timer = silence
+        self._idle_timer = idle_timer
         self._buffer = bytearray()
 
     async def read_line(self, deadline: float) -> bytes:
@@ -106,13 +106,13 @@ class AsyncTransport:
     def url(self, address: str, path: str) -> URL:
         return URL(f"{self._scheme}://{address}{path}", encoded=True)
 
-    async def send(self, address: str, request: Request, *, once: bool = True) -> HttpReply:
+    async def send(self, address: str, request: Request, *, at_most_once: bool = True) -> HttpReply:
         """Send a request and read the whole response. Raises TransportError.
 
         With `once=False`, aiohttp may repeat a GET, PUT or DELETE after a connection breaks, so
         `TransportError.sent` describes only the last attempt.
         """
-        if once:
+        if at_most_once:
             # The event loop needs two iterations to notice that a node closed an idle connection.
             await asyncio.sleep(0)
             await asyncio.sleep(0)
@@ -125,7 +125,7 @@ class AsyncTransport:
                 data=request.body or None,
                 headers=request.headers,
                 allow_redirects=False,
-                middlewares=(_prevent_retry,) if once else None,
+                middlewares=(_prevent_retry,) if at_most_once else None,
             ) as response:
                 return await _read_reply(response)
         except _NoRetryError as wrapper:

@@ -13,7 +13,7 @@ import socket
 from ssl import SSLContext
 from typing import Any, Final
 
-from cluster.client.routing import abandon, current_route
+from cluster.client.routing import cancel_connect, current_route
 
 NEXT_ADDRESS_S: Final = 1.0
 """Seconds after which the next address of a host is tried, if the host has another."""
@@ -31,7 +31,7 @@ async def open_socket(host: str, port: int) -> socket.socket:
     try:
         return await asyncio.wrap_future(attempt)
     except asyncio.CancelledError:
-        abandon(attempt)
+        cancel_connect(attempt)
         raise
 
 
@@ -44,7 +44,7 @@ async def open_streams(
     return await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name)
 
 
-def reaches_announced_addresses() -> bool:
+def has_no_address_mapping() -> bool:
     """Return whether every connection goes to the address that the caller names. If not, a refused
     connection doesn't show what other clients experience.
     """
@@ -54,13 +54,13 @@ def reaches_announced_addresses() -> bool:
 
 async def resolve_host(host: str) -> frozenset[str]:
     """Return the host and its IP addresses. Return only the host if a route resolves names."""
-    infos = [] if current_route() else await _look_up(host, 0)
+    infos = [] if current_route() else await _getaddrinfo(host, 0)
     return frozenset((host, *(str(info[4][0]) for info in infos)))
 
 
 async def open_direct_socket(host: str, port: int) -> socket.socket:
     """Connect from this machine to the first address of the host that accepts the connection."""
-    infos = await _look_up(host, port)
+    infos = await _getaddrinfo(host, port)
     errors: list[OSError] = []
     for info in infos:
         try:
@@ -72,7 +72,7 @@ async def open_direct_socket(host: str, port: int) -> socket.socket:
     raise next((e for e in errors if isinstance(e, ConnectionRefusedError)), errors[-1])
 
 
-async def _look_up(host: str, port: int) -> list[Any]:
+async def _getaddrinfo(host: str, port: int) -> list[Any]:
     if not 0 <= port < 65_536:  # The resolver would truncate the number to another port.
         raise OSError(errno.EINVAL, "invalid port")
     try:  # An IP address needs no resolver thread.

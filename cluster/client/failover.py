@@ -60,7 +60,7 @@ _ROOM_FAILURES: Final = ("crashed", "damaged")
 _FENCED: Final = "fenced"
 """The error code of a write that one replica rejected after others might have stored it."""
 
-Effect = Literal["read", "idempotent", "non-idempotent"]
+Idempotency = Literal["read", "idempotent", "non-idempotent"]
 T = TypeVar("T")
 
 
@@ -138,21 +138,21 @@ class Failover:
     def send(
         self,
         request: Request,
-        effect: Effect,
-        accept: Collection[int] = (200,),
+        idempotency: Idempotency,
+        ok_statuses: Collection[int] = (200,),
         required_header: str = "",
         *,
         retry: bool = True,
     ) -> Operation[HttpReply]:
         """Send a request to each node in turn until one succeeds. A successful response has a
-        status in `accept` and contains `required_header`.
+        status in `ok_statuses` and contains `required_header`.
 
         A node might be reachable but unable to serve the request. In that case, if `retry` is true,
         all nodes are tried again until the retry period ends.
         """
         began = self._clock()
         deadline = began + (self._retry_for_s if retry else 0.0)
-        if effect == "idempotent":
+        if idempotency == "idempotent":
             request = _with_header(request, WRITE_ID_HEADER, self._random_bytes(16).hex())
         pause_s = FIRST_PAUSE_S
         unknown: ClientError | None = None
@@ -169,15 +169,17 @@ class Failover:
                 self._first = index
                 if isinstance(result, HttpReply):
                     has_header = not required_header or result.header(required_header)
-                    if has_header and result.status in accept:
+                    if has_header and result.status in ok_statuses:
                         return result
-                failure = _error_for_attempt(address, result, accept, is_write=effect != "read")
+                failure = _error_for_attempt(
+                    address, result, ok_statuses, is_write=idempotency != "read"
+                )
                 if isinstance(failure, OutcomeUnknownError):
                     unknown = failure
                 elif failure.kind not in ("unreachable", "tls", "protocol", "unavailable"):
                     raise unknown or failure
                 self._first = (index + 1) % count
-                if unknown is not None and effect == "non-idempotent":
+                if unknown is not None and idempotency == "non-idempotent":
                     raise unknown
                 failures.append(failure)
             unavailable = next((error for error in failures if error.kind == "unavailable"), None)
@@ -198,7 +200,11 @@ def _gossip_port_error(address: str, advice: str, response: HttpReply | None) ->
 
 
 def _error_for_attempt(
-    address: str, result: HttpReply | TransportError, accept: Collection[int], *, is_write: bool
+    address: str,
+    result: HttpReply | TransportError,
+    ok_statuses: Collection[int],
+    *,
+    is_write: bool,
 ) -> ClientError:
     """Return the error for a failed attempt. `is_write` is whether the request can change data."""
     code = detail = ""
@@ -212,11 +218,11 @@ def _error_for_attempt(
         status, response = result.status, result
         kind = _KIND_OF_STATUS.get(status, "rejected")
         try:
-            problem = {} if status in accept else json.loads(result.body)
+            problem = {} if status in ok_statuses else json.loads(result.body)
             code, detail = str(problem["error"]), str(problem["detail"])
         except (ValueError, KeyError, TypeError, RecursionError):
             uncertain = not 400 <= status < 500
-            if status not in accept and result.header("Server") == "masterless":
+            if status not in ok_statuses and result.header("Server") == "masterless":
                 detail = f"the status {status} is not one of the accepted statuses"
                 message = f"{address} responded, but {detail}"
             else:

@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from cluster.client.arguments import check_header, check_type
 from cluster.client.errors import RequestError
-from cluster.client.failover import Effect, Failover, Operation
+from cluster.client.failover import Failover, Idempotency, Operation
 from cluster.client.heartbeat import HEARTBEAT_HEADER
 from cluster.client.protocol import HttpReply, Request
 from cluster.client.results import (
@@ -27,7 +27,7 @@ from cluster.input_limits import parse_json
 Key = str | bytes
 Element = str | int
 ValueType = Literal["counter", "set", "map", "register", "lww"]
-Keep = Literal["memory", "heir", "checkpoint"]
+Durability = Literal["memory", "heir", "checkpoint"]
 
 SUCCESS: Final = range(200, 300)
 SEEN_MAX: Final = 20_000
@@ -126,17 +126,21 @@ def update(
 def _write(
     nodes: Failover, key: Key, request: Request, *, idempotent: bool
 ) -> Operation[WriteResult]:
-    effect: Effect = "idempotent" if idempotent else "non-idempotent"
+    effect: Idempotency = "idempotent" if idempotent else "non-idempotent"
     reply = yield from nodes.send(request, effect, (200, 201), PROOF_HEADER)
     return WriteResult(key, reply)
 
 
 def open_room(
-    nodes: Failover, name: str, behaviour: str | None, argument: object, keep: Keep | None
+    nodes: Failover,
+    name: str,
+    behaviour: str | None,
+    init_argument: object,
+    durability: Durability | None,
 ) -> Operation[RoomResult]:
-    path = _resource_path("rooms", name, act="open", keep=keep, behaviour=behaviour)
+    path = _resource_path("rooms", name, act="open", keep=durability, behaviour=behaviour)
     return _room_operation(
-        nodes, path, b"" if argument is None else _to_json(argument), idempotent=True
+        nodes, path, b"" if init_argument is None else _to_json(init_argument), idempotent=True
     )
 
 
@@ -159,7 +163,7 @@ def _room_operation(
     nodes: Failover, path: str, body: bytes, *, idempotent: bool
 ) -> Operation[RoomResult]:
     request = Request("POST", path, body)
-    effect: Effect = "idempotent" if idempotent else "non-idempotent"
+    effect: Idempotency = "idempotent" if idempotent else "non-idempotent"
     reply = yield from nodes.send(request, effect, (200, 201, 202), ROOM_NODE_HEADER)
     return RoomResult(reply)
 
@@ -170,16 +174,18 @@ def publish(nodes: Failover, topic: str, payload: bytes | str) -> Operation[Http
     )
 
 
-def request(nodes: Failover, raw: Request, accept: Collection[int]) -> Operation[HttpReply]:
-    return nodes.send(raw, "read" if raw.method in ("GET", "HEAD") else "non-idempotent", accept)
+def request(nodes: Failover, raw: Request, ok_statuses: Collection[int]) -> Operation[HttpReply]:
+    return nodes.send(
+        raw, "read" if raw.method in ("GET", "HEAD") else "non-idempotent", ok_statuses
+    )
 
 
 class TopicReader:
     """The state of a subscription that is preserved across reconnections."""
 
-    def __init__(self, nodes: Failover, topic: str, history: bool) -> None:
+    def __init__(self, nodes: Failover, topic: str, with_history: bool) -> None:
         self._nodes = nodes
-        path = _resource_path("topics", topic, kept=1 if history else None)
+        path = _resource_path("topics", topic, kept=1 if with_history else None)
         self._request = Request("GET", path, b"", {HEARTBEAT_HEADER: "1"})
         self._seen: dict[tuple[str, int, int], None] = {}
         self._gap = False
@@ -187,10 +193,10 @@ class TopicReader:
     def connect(self) -> Operation[HttpReply]:
         return self._nodes.send(self._request, "read")
 
-    def avoid(self, address: str) -> None:
+    def deprioritize_node(self, address: str) -> None:
         self._nodes.deprioritize_node(address)
 
-    def disconnected(self) -> None:
+    def on_disconnected(self) -> None:
         self._gap = True
 
     def decode(self, line: bytes) -> Message | None:

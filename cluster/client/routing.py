@@ -54,7 +54,7 @@ def use_route(route: Route, *, all_threads: bool = False) -> Generator[None]:
             _process_routes.remove(route)
 
 
-def abandon(attempt: Future[socket.socket]) -> None:
+def cancel_connect(attempt: Future[socket.socket]) -> None:
     """Cancel a connection attempt, or close its socket if the attempt has already succeeded."""
     if not attempt.cancel():
         attempt.add_done_callback(lambda done: done.exception() or done.result().close())
@@ -69,7 +69,7 @@ def open_blocking_socket(host: str, port: int, timeout_s: float) -> socket.socke
     try:
         sock = attempt.result(timeout_s)
     except BaseException as error:
-        abandon(attempt)
+        cancel_connect(attempt)
         raise TimeoutError("timed out") if isinstance(error, TimeoutError) else error from None
     sock.settimeout(timeout_s)
     return sock

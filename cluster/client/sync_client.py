@@ -17,7 +17,7 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.operations import SUCCESS, Element, Keep, Key, TopicReader, ValueType
+from cluster.client.operations import SUCCESS, Durability, Element, Key, TopicReader, ValueType
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
 from cluster.client.transport import LineStream, Transport
@@ -146,7 +146,7 @@ class Client:
         behaviour: str | None = None,
         argument: object = None,
         *,
-        keep: Keep | None = None,
+        keep: Durability | None = None,
     ) -> RoomResult:
         """Open a room unless it is already open.
 
@@ -253,7 +253,7 @@ class Subscription:
             if line != HEARTBEAT_LINE and (message := self._reader.decode(line)):
                 return message
         if not self._closed:
-            self._reader.avoid(self._address)
+            self._reader.deprioritize_node(self._address)
         return None
 
     def close(self) -> None:
@@ -279,7 +279,7 @@ class Subscription:
         stream, self._stream = self._stream, None
         if stream is not None:
             stream.close()
-            self._reader.disconnected()
+            self._reader.on_disconnected()
 
 
 def _run_operation(

@@ -85,12 +85,12 @@ class LineStream:
         connection: HTTPConnection,
         sock: socket.socket,
         response: HTTPResponse,
-        silence: StreamIdleTimer,
+        idle_timer: StreamIdleTimer,
     ) -> None:
         self._connection = connection
         self._socket = sock
         self._response = response
-        self._idle_timer = silence
+        self._idle_timer = idle_timer
         self._reading = RLock()
         self._pid = getpid()
 

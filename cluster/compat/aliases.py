@@ -2,7 +2,7 @@
 
 A class gets its old attributes, and the old keywords of its `__init__`, when its module is imported.
 Functions, methods and Structs accept old keywords only after a program has imported them by an old
-path, because some of them are called for every message.
+path or has read them by an old name, because some of them are called for every message.
 
 The project calls only new names. If a user's subclass overrides an old name, `__init_subclass__`
 therefore stores the override under the new name too.
@@ -11,7 +11,7 @@ therefore stores the override under the new name too.
 from __future__ import annotations
 
 import sys
-from types import FunctionType, MemberDescriptorType
+from types import FunctionType, MemberDescriptorType, MethodType
 
 from cluster.compat.tables import Renames, arguments
 
@@ -48,9 +48,13 @@ class ReadAlias:
             # pyrefly: ignore[invalid-argument]
             target = super(overrider, target)
         if instance is None:
-            return getattr(target, self.new, self)
+            return self._adapt(getattr(target, self.new, self))
         deprecated(self._warning)
-        return getattr(target, self.new)
+        return self._adapt(getattr(target, self.new))
+
+    def _adapt(self, value: Any) -> Any:
+        """Return the value that a program receives for the old name."""
+        return value
 
     def _last_overrider(self, cls: type) -> type | None:
         """Return the last class in the method resolution order that hides this descriptor."""
@@ -64,7 +68,24 @@ class ReadAlias:
 
 
 class Alias(ReadAlias):
-    """A descriptor that forwards reads and writes of a deprecated attribute to its new name."""
+    """A descriptor that forwards reads and writes of a deprecated attribute to its new name.
+
+    A method that is read by its old name also accepts the old names of its parameters.
+    """
+
+    def __init__(self, old: str, new: str, warning: str, renames: Renames) -> None:
+        super().__init__(old, new, warning)
+        self._renames = renames
+        self._wrappers: dict[FunctionType, Callable[..., Any]] = {}
+
+    def _adapt(self, value: Any) -> Any:
+        if isinstance(value, MethodType):
+            return MethodType(self._adapt(value.__func__), value.__self__)
+        if isinstance(value, FunctionType) and value.__name__ == self.new:
+            if value not in self._wrappers:
+                self._wrappers[value] = with_old_keywords(value, arguments(self._renames))
+            return self._wrappers[value]
+        return value
 
     def __set__(self, instance: object, value: object) -> None:
         deprecated(self._warning)
@@ -163,7 +184,7 @@ def add_old_attributes(names: dict[str, Any], table: dict[str, Renames]) -> None
         if not isinstance(cls, type):
             continue
         aliases: list[ReadAlias] = [
-            Alias(old, new, f"{name}.{old} is now {new}")
+            Alias(old, new, f"{name}.{old} is now {new}", renames)
             for old, new in renames.items()
             if new != "-" and not old.endswith("()")
         ]

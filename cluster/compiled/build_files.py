@@ -16,7 +16,7 @@ from typing import Any
 _build_py: Any = import_module("setuptools.command.build_py").build_py
 
 
-def make_stub(source: str) -> str:
+def make_type_stub(source: str) -> str:
     """Return the stub of masterless.py: its lazy imports, `__all__` and public functions."""
     lines = ['"""The public API of masterless. The build generates this file."""']
     for node in ast.parse(source).body:
@@ -46,16 +46,16 @@ class BuildFiles(_build_py):
         stubs.mkdir(parents=True, exist_ok=True)
         shutil.rmtree(manual, ignore_errors=True)  # An earlier build might have left deleted pages.
         source = Path("masterless.py").read_text(encoding="utf-8")
-        (stubs / "__init__.pyi").write_text(make_stub(source), encoding="utf-8")
-        for page in _pages():
+        (stubs / "__init__.pyi").write_text(make_type_stub(source), encoding="utf-8")
+        for page in _manual_page_paths():
             target = manual / Path(page).relative_to("docs")
             target.parent.mkdir(parents=True, exist_ok=True)
             self.copy_file(page, str(target))
 
     def get_source_files(self) -> list[str]:
         """Return the files that a source distribution needs for this step."""
-        return [*super().get_source_files(), *_pages()]
+        return [*super().get_source_files(), *_manual_page_paths()]
 
 
-def _pages() -> list[str]:
+def _manual_page_paths() -> list[str]:
     return sorted(map(str, Path("docs").rglob("*.*")))

@@ -72,7 +72,7 @@ def get_requires_for_build_wheel(config_settings: Settings = None) -> list[str]:
 
 def build_wheel(
     wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None
-) -> str:
+) -> WheelFileName:
     build = _setuptools_hook("build_wheel")
     if not _wants_compilation(config_settings):
         return build(wheel_directory, config_settings, metadata_directory)
@@ -82,21 +82,23 @@ def build_wheel(
         with ZipFile(wheel_path) as wheel:
             wheel.extractall(tree)
         compile_core(tree)
-        return _pack(tree, Path(wheel_directory))
+        return _pack_wheel(tree, Path(wheel_directory))
 
 
-def _pack(tree: Path, folder: Path) -> str:
-    """Pack `tree` into a wheel tagged for this Python version and platform, and return its file
+def _pack_wheel(unpacked_dir: Path, output_dir: Path) -> WheelFileName:
+    """Pack `unpacked_dir` into a wheel tagged for this Python version and platform, and return its file
     name.
     """
-    (metadata_file,) = tree.glob("*.dist-info/WHEEL")
+    (metadata_file,) = unpacked_dir.glob("*.dist-info/WHEEL")
     python = f"cp{sys.version_info.major}{sys.version_info.minor}"
     machine = re.sub(r"\W", "_", sysconfig.get_platform())
     text = metadata_file.read_text().replace("Purelib: true", "Purelib: false")
     metadata_file.write_text(text.replace("py3-none-any", f"{python}-{python}-{machine}"))
-    before = set(folder.glob("*.whl"))
-    subprocess.run([sys.executable, "-m", "wheel", "pack", tree, "-d", folder], check=True)
-    (wheel_path,) = set(folder.glob("*.whl")) - before
+    before = set(output_dir.glob("*.whl"))
+    subprocess.run(
+        [sys.executable, "-m", "wheel", "pack", unpacked_dir, "-d", output_dir], check=True
+    )
+    (wheel_path,) = set(output_dir.glob("*.whl")) - before
     return wheel_path.name
 
 
@@ -114,7 +116,7 @@ def compile_core(tree: Path) -> None:
         if structs:
             (tree / f"{structs_module}.py").write_text(structs)
     remaining = set(sources)
-    while rejected := _mypyc(tree, sorted(remaining)):
+    while rejected := _run_mypyc(tree, sorted(remaining)):
         sys.stdout.write(f"not compiled: {' '.join(sorted(rejected))}\n")
         remaining -= rejected
         for name in rejected:
@@ -135,15 +137,15 @@ setup(name="core", py_modules=[], ext_modules=extensions, script_args=["build_ex
 """
 
 
-def _mypyc(tree: Path, names: list[str]) -> set[str]:
+def _run_mypyc(source_dir: Path, module_paths: list[str]) -> RejectedModules:
     """Compile the modules together, and return the names of those that mypyc rejects.
 
     If any module is rejected, none is compiled.
     """
     options = ["--config-file=", "--follow-imports=silent", "--ignore-missing-imports"]
     result = subprocess.run(
-        [sys.executable, "-c", _SETUP, str(os.cpu_count() or 1), *options, *names],
-        cwd=tree,
+        [sys.executable, "-c", _SETUP, str(os.cpu_count() or 1), *options, *module_paths],
+        cwd=source_dir,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -152,7 +154,7 @@ def _mypyc(tree: Path, names: list[str]) -> set[str]:
     if result.returncode == 0:
         return set()
     failed_files = re.findall(r"^(\S+\.py):\d+: (?!note|warning)", result.stdout, re.MULTILINE)
-    rejected = set(failed_files) & set(names)
+    rejected = set(failed_files) & set(module_paths)
     if not rejected:
         raise SystemExit(f"mypyc failed:\n{result.stdout[-4_000:]}")
     return rejected

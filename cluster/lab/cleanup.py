@@ -8,7 +8,7 @@ early. It runs as a script under `python -I -S`, so it imports only fast standar
 Each input line is a command: `+PID` registers a process, `-PID` unregisters it, and `dPATH`
 registers a directory. `eNAME=VALUE` registers all processes that have this environment variable,
 which finds the children of a node even if they have their own session. `mNUMBER` registers all
-processes with this mark (see `mark_process`), which also finds those with a cleared environment.
+processes with this mark (see `mark_process_for_cleanup`), which also finds those with a cleared environment.
 
 Where possible, a process is tracked by a pidfd, so that an unrelated process with a reused PID is
 never killed.
@@ -27,14 +27,14 @@ REGISTERED_MAX = 1_024
 RLIMIT_LOCKS = 10
 
 
-def mark_process(mark: int) -> None:
+def mark_process_for_cleanup(marker_id: int) -> None:
     """Mark this process and its future descendants with a large random number, on Linux.
 
     The mark is stored as the limit on file locks, which children inherit and Linux doesn't enforce.
     """
     try:
         if sys.platform == "linux":
-            resource.setrlimit(RLIMIT_LOCKS, (mark, resource.RLIM_INFINITY))
+            resource.setrlimit(RLIMIT_LOCKS, (marker_id, resource.RLIM_INFINITY))
     except (OSError, ValueError):
         pass  # The hard limit is lower, so only a variable can identify the processes.
 
@@ -72,8 +72,8 @@ class Cleanup:
         """
         for pid, fd in self.held.items():
             _kill(pid, fd)
-        marked = _processes_with(self.marks, "limits", b" ")
-        for pid in {*marked, *_processes_with(self.variables, "environ", b"\0")}:
+        marked = _find_pids_by_proc_file(self.marks, "limits", b" ")
+        for pid in {*marked, *_find_pids_by_proc_file(self.variables, "environ", b"\0")}:
             self.held[pid] = _open_pidfd(pid)
             _kill(pid, self.held[pid])
         deadline = time.monotonic() + GONE_WITHIN_S
@@ -87,13 +87,15 @@ class Cleanup:
                 shutil.rmtree(directory, ignore_errors=True)
 
 
-def _processes_with(entries: set[bytes], file_name: str, separator: bytes) -> list[int]:
+def _find_pids_by_proc_file(
+    wanted_entries: set[bytes], file_name: str, separator: bytes
+) -> list[int]:
     """Return the processes whose file in `/proc`, if there is one, has one of the entries."""
     found: list[int] = []
-    for entry in os.listdir("/proc") if entries and os.path.isdir("/proc") else ():
+    for entry in os.listdir("/proc") if wanted_entries and os.path.isdir("/proc") else ():
         try:
             with open(f"/proc/{int(entry)}/{file_name}", "rb") as file:
-                if entries.intersection(file.read().split(separator)):
+                if wanted_entries.intersection(file.read().split(separator)):
                     found.append(int(entry))
         except (OSError, ValueError):
             continue
@@ -107,10 +109,10 @@ def _open_pidfd(pid: int) -> int:
         return -1
 
 
-def _kill(pid: int, fd: int) -> None:
+def _kill(pid: int, pidfd: int) -> None:
     try:
-        if fd >= 0:
-            signal.pidfd_send_signal(fd, signal.SIGKILL)
+        if pidfd >= 0:
+            signal.pidfd_send_signal(pidfd, signal.SIGKILL)
         else:
             os.kill(pid, signal.SIGKILL)
     except OSError:

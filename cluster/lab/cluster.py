@@ -32,9 +32,9 @@ from cluster.config import (
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.lab.cluster_file import (
-    architecture_of_directory,
-    founding_architecture,
-    replicas_of_directory,
+    architecture_config,
+    load_or_save_architecture,
+    load_or_save_replica_count,
 )
 from cluster.lab.directory import (
     is_node_directory,
@@ -55,9 +55,9 @@ from cluster.lab.processes import (
     LabNode,
     LabNodes,
     NodeAddresses,
+    NodeLaunchOptions,
     NodeProcess,
-    NodeStart,
-    Ready,
+    StartedNode,
     await_node_response,
     new_fork_server,
     start_node,
@@ -72,7 +72,7 @@ from cluster.lab.readiness import (
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
-from cluster.values.faults import ONE_WAY, FaultOrder
+from cluster.values.faults import ONE_WAY, FaultCommand
 from cluster.values.members import Address, NodeId
 
 _lab_numbers: Final = count(1)
@@ -101,14 +101,14 @@ ONE_COPY: Final = "one copy of each key"
 """Description of a single-node cluster's replication, which stays the same when nodes are added."""
 
 
-def replication_factor_for(nodes: int) -> int:
-    """Return the replication factor for a new cluster of `nodes` nodes.
+def replication_factor_for(node_count: int) -> int:
+    """Return the replication factor for a new cluster of `node_count` nodes.
 
     The result is the default, unless there are too few nodes for a write quorum. Adding nodes later
     doesn't change the factor.
     """
-    enough = nodes >= DataConfig().write_quorum
-    return RingConfig().replicas if enough else nodes
+    enough = node_count >= DataConfig().write_quorum
+    return RingConfig().replicas if enough else node_count
 
 
 class LabOptions(Struct, frozen=True):
@@ -180,7 +180,7 @@ class Lab:
 
     # --- cluster lifecycle -----------------------------------------------------------------------
 
-    async def start(self) -> tuple[Ready, ...]:
+    async def start(self) -> tuple[StartedNode, ...]:
         """Start all nodes concurrently, and join them through the first.
 
         If any node fails to start, stop all of them and raise `LabError`.
@@ -201,10 +201,10 @@ class Lab:
             self._check_not_stopped()
             _make_directory(self.root)
             if self.options.data:
-                self._replicas = replicas_of_directory(self.root, self.options.replicas)
-            requested = founding_architecture(self.options.architecture, self.nodes.names())
+                self._replicas = load_or_save_replica_count(self.root, self.options.replicas)
+            requested = architecture_config(self.options.architecture, self.nodes.names())
             self.architecture = (
-                architecture_of_directory(self.root, requested) if self.options.data else requested
+                load_or_save_architecture(self.root, requested) if self.options.data else requested
             )
             await self._run_all(self._start_node(node, ()) for node in nodes)
             self._save_members()
@@ -270,14 +270,14 @@ class Lab:
 
     def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused."""
-        present = self.nodes.not_departed()
+        present = self.nodes.current_members()
         return {node.name: node.http_address for node in present if node.process is not None}
 
     def addresses(self) -> tuple[NodeAddresses, ...]:
         """Return the addresses of the cluster's nodes, including nodes that are down. Nodes that
         have left or were never started are omitted.
         """
-        started = [node for node in self.nodes.not_departed() if node.http_address != ANY_PORT]
+        started = [node for node in self.nodes.current_members() if node.http_address != ANY_PORT]
         return tuple(NodeAddresses(node.name, node.gossip, node.http_address) for node in started)
 
     def is_paused(self, name: NodeId) -> bool:
@@ -290,7 +290,7 @@ class Lab:
 
     # --- actions ---------------------------------------------------------------------------------
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command from `cluster.values.faults`, and return a status message.
 
         `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
@@ -299,9 +299,11 @@ class Lab:
         node_actions: dict[str, _Action] = {
             "kill": self.kill,
             "start": self.restart,
-            "pause": self.resume if self.ends_fault(order, nodes) else self.pause,
+            "pause": self.resume if self.would_heal_fault(order, nodes) else self.pause,
             "resume": self.resume,
-            "isolate": self.links.heal if self.ends_fault(order, nodes) else self.links.isolate,
+            "isolate": self.links.heal
+            if self.would_heal_fault(order, nodes)
+            else self.links.isolate,
             "wipe": self.wipe,
             "leave": self.leave,
         }
@@ -317,7 +319,7 @@ class Lab:
             case "heal" | "reconnect", _:
                 return await self.links.heal(undoable=order == "heal")
             case "add", _:
-                return await self.add()
+                return await self.add_node()
             case "undo", _:
                 return await self.undo()
             case "lose", (percent,) if percent.isdecimal():
@@ -330,15 +332,15 @@ class Lab:
                     kind="unsupported-order",
                 )
 
-    def ends_fault(self, order: FaultOrder, nodes: tuple[NodeId, ...]) -> bool:
+    def would_heal_fault(self, command: FaultCommand, nodes: tuple[NodeId, ...]) -> bool:
         """Return whether a fault command would now end a fault instead of injecting one."""
-        match order, nodes:
+        match command, nodes:
             case "pause", (name,):
                 return self.is_paused(name)
             case "isolate", (name,):
                 return self.links.is_isolated(name)
             case _:
-                return order in ("start", "resume", "heal", "reconnect", "undo")
+                return command in ("start", "resume", "heal", "reconnect", "undo")
 
     async def kill(self, name: NodeId) -> OutcomeMessage:
         """Kill a node with SIGKILL, and return a status message."""
@@ -383,7 +385,7 @@ class Lab:
         self._push_undo(f"pause {name} again", name, self._pause, expected_running=True)
         return message
 
-    async def add(self) -> OutcomeMessage:
+    async def add_node(self) -> OutcomeMessage:
         """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.create_node()
         try:
@@ -405,7 +407,7 @@ class Lab:
 
     def next_undo_label(self) -> str:
         """Return a description of the next undo step, or "" if there is none."""
-        return self._undo_stack.label()
+        return self._undo_stack.next_step_label()
 
     async def undo(self) -> OutcomeMessage:
         """Undo the latest action that can still be undone, and return a status message."""
@@ -417,13 +419,15 @@ class Lab:
     def _push_undo(
         self,
         label: str,
-        name: NodeId,
-        action: _Action,
+        node: NodeId,
+        undo_action: _Action,
         *,
         expected_running: bool,
     ) -> None:
         self._undo_stack.push(
-            UndoStep(label, lambda: action(name), lambda: self.is_running(name) is expected_running)
+            UndoStep(
+                label, lambda: undo_action(node), lambda: self.is_running(node) is expected_running
+            )
         )
 
     # --- actions without undo steps --------------------------------------------------------------
@@ -527,7 +531,7 @@ class Lab:
         """Start a node's process, and wait until it is ready."""
         assert self._cleanup is not None
         founders = len(self.architecture.founders) if self.options.reopen else 0
-        start = NodeStart(
+        start = NodeLaunchOptions(
             name=node.name,
             data=str(node.data),
             cluster=self.cluster,
@@ -545,7 +549,7 @@ class Lab:
         return await start_node(start, self._cleanup.register, self._fork_server)
 
     async def _watch_process_exit(self, node: LabNode, process: NodeProcess) -> None:
-        node.exit_reason = await process.wait()
+        node.exit_reason = await process.wait_for_exit_reason()
         node.failure = process.failure
         node.process = None
         if self._cleanup is not None:

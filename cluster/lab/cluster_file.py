@@ -24,11 +24,11 @@ REPLICAS_FILE: Final = "replicas.json"
 _decoder = msgspec.json.Decoder(ArchitectureConfig)
 
 
-def founding_architecture(kind: ArchitectureName, names: tuple[NodeId, ...]) -> ArchitectureConfig:
-    return ArchitectureConfig(kind=kind, founders=tuple(names))
+def architecture_config(kind: ArchitectureName, founders: tuple[NodeId, ...]) -> ArchitectureConfig:
+    return ArchitectureConfig(kind=kind, founders=tuple(founders))
 
 
-def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
+def load_or_save_architecture(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
     """Return the cluster architecture that is saved in the data directory `root`. If none is saved
     yet, save and return `wanted`.
 
@@ -50,7 +50,7 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
         )
 
 
-def replicas_of_directory(root: Path, wanted: int | None) -> int | None:
+def load_or_save_replica_count(root: Path, wanted: int | None) -> int | None:
     """Return the number of replicas of the cluster in `root`, or None if it has the default. A new
     directory saves `wanted`.
 

@@ -18,7 +18,7 @@ from cluster.values.versions import Context
 PutResult = Literal["acknowledged", "refused", "maybe"]
 
 
-class Reading(Struct, frozen=True):
+class QuorumReadResult(Struct, frozen=True):
     """The result of a quorum read. It contains the key's concurrent values and their causal
     context. There are no values if the key doesn't exist.
     """
@@ -36,7 +36,7 @@ class PlayerConnections(Protocol):
         """
         ...
 
-    async def get(self, node: NodeAddresses, key: str) -> Reading | None:
+    async def get(self, node: NodeAddresses, key: str) -> QuorumReadResult | None:
         """Read through one node. Return None if the read fails."""
         ...
 
@@ -90,7 +90,7 @@ class PeerConnections:
         now_us = time.monotonic_ns() // 1_000
         earlier = self._unsure.get((key, value))
         first, began_us = earlier or (WriteId(os.urandom(ID_BYTES)), now_us)
-        write_id = first.repeated(now_us - began_us) if earlier else first
+        write_id = first.for_retry(now_us - began_us) if earlier else first
         request = PutRequest(key.encode(), value, CONTENT_TYPE, context, write_id=write_id)
         response = await self._connections.connection_to(node.name, node.gossip).call(request)
         outcome = response.outcome if isinstance(response, WriteResponse) else None
@@ -104,12 +104,14 @@ class PeerConnections:
             del self._unsure[next(iter(self._unsure))]
         return "maybe"
 
-    async def get(self, node: NodeAddresses, key: str) -> Reading | None:
+    async def get(self, node: NodeAddresses, key: str) -> QuorumReadResult | None:
         response = await self._connections.connection_to(node.name, node.gossip).get(key.encode())
         if not isinstance(response, ReadResponse):
             return None
         values = (sibling.value for sibling in response.versions.siblings)
-        return Reading(tuple(v for v in values if v is not None), response.versions.context)
+        return QuorumReadResult(
+            tuple(v for v in values if v is not None), response.versions.context
+        )
 
     async def close(self) -> None:
         await self._connections.close()

@@ -26,6 +26,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName, ProfileName
+from cluster.errors import ExitStatus
 from cluster.facts import Fact, ProcessObserved, RoomCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
@@ -34,14 +35,14 @@ from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OnFact, OutcomeMessage
 from cluster.lab.ledger import LostWriteReport
 from cluster.lab.options import DemoOptions
-from cluster.lab.processes import Ready
+from cluster.lab.processes import StartedNode
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from cluster.values.members import Address, NodeId
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 
 QUIZ_KEYS_MAX = 20_000
 """Number of distinct quiz keys, after which new answers overwrite old ones. The workload remembers
@@ -89,7 +90,7 @@ class Demo:
         self._workload_starter: asyncio.Task[None] | None = None
         self._audit_task: asyncio.Task[None] | None = None
         self._audits = 0
-        self._quizzes: dict[str, tuple[Keep, int]] = {}
+        self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The state retention mode and the number of acknowledged answers of each room that `run_quiz_room`
         opened.
         """
@@ -117,7 +118,7 @@ class Demo:
 
     # --- queries ---------------------------------------------------------------------------------
 
-    def names(self) -> tuple[NodeId, ...]:
+    def node_names(self) -> tuple[NodeId, ...]:
         """Return the names of all nodes that have not left, including dead ones, in natural order."""
         return self.lab.nodes.names()
 
@@ -136,9 +137,9 @@ class Demo:
 
     # --- actions, which return a status message or raise LabError -------------------------------
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command as `Lab.inject` does. If it ends a fault, check for lost writes."""
-        ends_fault = self.lab.ends_fault(order, nodes)
+        ends_fault = self.lab.would_heal_fault(order, nodes)
         message = await self.lab.inject(order, *nodes)
         if ends_fault:
             if self._audit_task is not None:
@@ -164,7 +165,7 @@ class Demo:
         """Cut all links between a node and its peers, or heal them if the node is already isolated."""
         return await self.inject("isolate", name)
 
-    async def cut(self, a: NodeId, b: NodeId) -> OutcomeMessage:
+    async def cut_link(self, a: NodeId, b: NodeId) -> OutcomeMessage:
         return await self.lab.links.cut(a, b)
 
     async def partition(self, side: tuple[NodeId, ...]) -> OutcomeMessage:
@@ -174,8 +175,8 @@ class Demo:
     async def heal(self) -> OutcomeMessage:
         return await self.inject("heal")
 
-    async def add(self) -> OutcomeMessage:
-        return await self.lab.add()
+    async def add_node(self) -> OutcomeMessage:
+        return await self.lab.add_node()
 
     async def leave(self, name: NodeId) -> OutcomeMessage:
         return await self.lab.leave(name)
@@ -189,7 +190,7 @@ class Demo:
         """
         return await self.workload.check_lost_writes(sample_size)
 
-    async def run_quiz_room(self, room: str, durability: Keep) -> OutcomeMessage:
+    async def run_quiz_room(self, room: str, durability: Durability) -> OutcomeMessage:
         """Open a quiz room and submit answers to it. `durability` specifies how the room's state is
         preserved if its node fails.
         """
@@ -197,12 +198,12 @@ class Demo:
             raise LabError(
                 f"Room {room} is already open. Choose another name.", kind="room-already-open"
             )
-        acknowledged = await self.players.run_quiz_room(room, durability)
+        acknowledged = await self.players.run_quiz_and_count_acks(room, durability)
         self._quizzes[room] = (durability, acknowledged)
-        await self.count(room)
+        await self.check_lost_answers(room)
         return f"{room} has acknowledged {acknowledged} answers (kept: {durability})."
 
-    async def count(self, room: str) -> OutcomeMessage:
+    async def check_lost_answers(self, room: str) -> OutcomeMessage:
         """Check a quiz room for lost answers. Return a message that says how many acknowledged
         answers the room still contains. The room must have been opened with `run_quiz_room`.
         """
@@ -247,7 +248,7 @@ class UpOptions(Struct, frozen=True):
     """Number of replicas of each key, or None for the default."""
 
 
-class Stopping(asyncio.Event):
+class StopEvent(asyncio.Event):
     """An event that is set when the command must stop."""
 
     interrupted = False
@@ -259,12 +260,12 @@ class Stopping(asyncio.Event):
 
 
 @contextmanager
-def listen_for_stop_signals(*, stdin_guard: bool = False) -> Generator[Stopping]:
+def listen_for_stop_signals(*, stdin_guard: bool = False) -> Generator[StopEvent]:
     """Yield an event that is set when the process should stop. A stop signal sets the event. If
     `stdin_guard` is true, closing standard input also sets it.
     """
     loop = asyncio.get_running_loop()
-    stopping = Stopping()
+    stopping = StopEvent()
     signals = without_ignored_sighup(STOP_SIGNALS)
     for number in signals:
         loop.add_signal_handler(number, stopping.on_signal, number)
@@ -313,7 +314,7 @@ class UpCommand:
         self._stopping: asyncio.Event | None = None
         self._all_exited = False
 
-    async def run(self) -> int:
+    async def run(self) -> ExitStatus:
         """Start the nodes, print their addresses and run until stopped. Raise `LabError` if startup
         fails.
 
@@ -382,7 +383,7 @@ class UpCommand:
                 stopping.set()
 
 
-def _format_ready_line(ready: Ready, *, json: bool) -> str:
+def _format_ready_line(ready: StartedNode, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
     addresses = f"http   http://{ready.window}  gossip {ready.gossip}"  # verbatim

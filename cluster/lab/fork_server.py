@@ -16,6 +16,8 @@ from __future__ import annotations
 
 import gc
 
+from cluster.errors import ExitStatus
+
 if __name__ == "__main__":
     gc.disable()  # Imports create little garbage, so collecting it wastes time.
 
@@ -34,7 +36,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Final, NoReturn
 
-from cluster.runtime.process import prepare_fast_imports
+from cluster.runtime.process import disable_gc_and_ca_loading
 
 COMMAND_LINE_MAX: Final = 2_048
 """Bytes reserved for the command line that `ps` shows for a forked node."""
@@ -68,7 +70,7 @@ class ForkServer:
         self._is_idle = (
             inherit_modules
             and threading.active_count() == 1
-            and _title_area()[2] >= TITLE_BYTES_MIN
+            and _argv_address_size_and_capacity()[2] >= TITLE_BYTES_MIN
         )
         self._process: subprocess.Popen[bytes] | _ServerFork
         with server_socket:
@@ -110,7 +112,7 @@ class ForkServer:
         )
         try:
             readers = [await _open_stream_reader(file, line_bytes_max) for file in parent_ends[1:]]
-            pid = self._fork(command, (stdin, stdout, stderr))
+            pid = self._fork_and_get_pid(command, (stdin, stdout, stderr))
         finally:
             for file in (stdin, stdout, stderr):
                 os.close(file)
@@ -130,7 +132,7 @@ class ForkServer:
         except OSError:
             return False
 
-    def _fork(self, command: list[str], stdio_fds: tuple[int, int, int]) -> int:
+    def _fork_and_get_pid(self, command: list[str], stdio_fds: tuple[int, int, int]) -> int:
         """Request a fork, and return the new PID or 0 on failure.
 
         This call blocks, so that cancellation cannot lose track of the new process.
@@ -158,14 +160,14 @@ class ForkServer:
 class _ServerFork:
     """A server that is a fork of this process, with the required subset of `subprocess.Popen`."""
 
-    def __init__(self, lab: socket.socket, environment: Mapping[str, str]) -> None:
-        self.pid = os.fork() or _run_in_fork(lab, environment)
+    def __init__(self, parent_socket: socket.socket, environment: Mapping[str, str]) -> None:
+        self.pid = os.fork() or _run_server_in_fork(parent_socket, environment)
         self._returncode: int | None = None
 
-    def poll(self) -> int | None:
+    def poll(self) -> ExitStatus | None:
         return self.wait(os.WNOHANG)
 
-    def wait(self, options: int = 0) -> int | None:
+    def wait(self, options: int = 0) -> ExitStatus | None:
         if self._returncode is None:
             pid, status = os.waitpid(self.pid, options)
             self._returncode = os.waitstatus_to_exitcode(status) if pid else None
@@ -219,7 +221,7 @@ class ForkedProcess:
         self._pidfd = os.pidfd_open(pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._reap)
 
-    async def wait(self) -> int:
+    async def wait(self) -> ExitStatus:
         await self._ended.wait()
         assert self.returncode is not None
         return self.returncode
@@ -240,7 +242,7 @@ def _preload_node_modules() -> None:
     """Import a node's modules in advance, so that forked nodes start quickly. Modules that are only
     needed with a cluster secret are not imported.
     """
-    prepare_fast_imports()
+    disable_gc_and_ca_loading()
     import argparse  # noqa: F401
     import ctypes  # noqa: F401
 
@@ -258,7 +260,7 @@ def _preload_node_modules() -> None:
         pass
 
 
-def _serve_fork_requests(parent_socket: socket.socket) -> list[str]:
+def _serve_forks_and_get_child_argv(parent_socket: socket.socket) -> list[str]:
     """Fork a node for each request, and exit when the lab disconnects.
 
     This function returns only in a forked node, with that node's command line.
@@ -295,7 +297,7 @@ def _serve_fork_requests(parent_socket: socket.socket) -> list[str]:
         return json.loads(request)
 
 
-def _title_area() -> tuple[int, int, int]:
+def _argv_address_size_and_capacity() -> tuple[int, int, int]:
     """Return the address of this process's arguments, their size, and the longest title that fits.
 
     If the arguments aren't padded, a title continues into the original environment.
@@ -314,7 +316,7 @@ def _set_process_title(command: list[str]) -> None:
 
     A nonzero last byte makes the kernel read the area as one null-terminated string.
     """
-    start, size, capacity = _title_area()
+    start, size, capacity = _argv_address_size_and_capacity()
     if capacity <= 0:
         return  # The system doesn't report the arguments' address.
 
@@ -325,7 +327,7 @@ def _set_process_title(command: list[str]) -> None:
     ctypes.memmove(start, title, len(title))
 
 
-def _run_in_fork(lab: socket.socket, environment: Mapping[str, str]) -> NoReturn:
+def _run_server_in_fork(parent_socket: socket.socket, environment: Mapping[str, str]) -> NoReturn:
     """Run the server in a fork of the lab, with the session, files and environment that a new
     interpreter would get. Neither the server nor a node may return into the lab's code.
     """
@@ -333,7 +335,7 @@ def _run_in_fork(lab: socket.socket, environment: Mapping[str, str]) -> NoReturn
     try:
         os.setsid()
         null = os.open(os.devnull, os.O_WRONLY)
-        for number, file in enumerate((lab.fileno(), null, null)):
+        for number, file in enumerate((parent_socket.fileno(), null, null)):
             os.dup2(file, number)
         os.closerange(3, max(int(file.name) for file in Path("/proc/self/fd").iterdir()) + 1)
         if os.read(0, 1):
@@ -355,7 +357,7 @@ def main() -> None:
     gc.freeze()  # Otherwise, a node's first collection would copy every shared page.
     with socket.socket(fileno=os.dup(0)) as lab:
         lab.send(b"!")
-        command = _serve_fork_requests(lab)
+        command = _serve_forks_and_get_child_argv(lab)
     _set_process_title(command)
     sys.argv[1:] = command[command.index("cluster") + 1 :]
     runpy.run_module("cluster", run_name="__main__", alter_sys=True)

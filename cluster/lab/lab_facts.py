@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.errors import ClassifiedError
 from cluster.facts import Fact, Payload
 from cluster.runtime import clock
@@ -35,7 +36,7 @@ class LabFactEmitter:
         self._seq = 0
         self._hlc = 0
 
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return clock.now()
 
     def emit(self, payload: Payload) -> None:

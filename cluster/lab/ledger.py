@@ -18,16 +18,16 @@ class LostWriteReport(Struct, frozen=True):
     """Keys that could not be read from any node within the audit's retry limit."""
 
     @property
-    def unreadable(self) -> tuple[str, ...]:
+    def unreadable_keys(self) -> tuple[str, ...]:
         """All keys that are missing or could not be read."""
         return self.missing + self.unanswered
 
     def __str__(self) -> str:
-        if not self.unreadable:
+        if not self.unreadable_keys:
             return f"all {self.checked} acknowledged answers that were checked are readable"
-        examples = ", ".join(self.unreadable[:5])
-        more = f" and {len(self.unreadable) - 5} more" if len(self.unreadable) > 5 else ""
-        return f"{len(self.unreadable)} of {self.checked} answers are unreadable: {examples}{more}"
+        examples = ", ".join(self.unreadable_keys[:5])
+        more = f" and {len(self.unreadable_keys) - 5} more" if len(self.unreadable_keys) > 5 else ""
+        return f"{len(self.unreadable_keys)} of {self.checked} answers are unreadable: {examples}{more}"
 
 
 class AnswerLedger:

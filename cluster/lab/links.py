@@ -24,12 +24,12 @@ from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind, describe_link
-from cluster.values.members import Address, NodeId, natural_order
+from cluster.values.members import Address, NodeId, natural_sort_key
 
 # --- fault requests ---------------------------------------------------------------------------------
 
 
-async def set_cuts(
+async def update_blocked_peers(
     http_address: Address, current_peers: frozenset[NodeId], wanted_peers: frozenset[NodeId]
 ) -> None:
     """Update the set of peers that a node cannot communicate with. `current_peers` is the current set, and
@@ -57,7 +57,9 @@ async def heal_all(http_address: Address) -> None:
 
 
 async def _fault(http_address: Address, kind: FaultKind, **arguments: object) -> None:
-    await await_node_response(http_address, LocalApiClient(http_address).fault(kind, **arguments))
+    await await_node_response(
+        http_address, LocalApiClient(http_address).inject_fault(kind, **arguments)
+    )
 
 
 # --- cuts -------------------------------------------------------------------------------------------
@@ -90,7 +92,7 @@ class LinkCuts:
     def __init__(self) -> None:
         self.acts: list[LinkCut] = []
 
-    def add(self, cut: LinkCut) -> bool:
+    def try_add(self, cut: LinkCut) -> bool:
         """Add a cut. Return False if it is already active or the limit is reached."""
         if cut in self.acts or len(self.acts) >= CUTS_MAX:
             return False
@@ -152,7 +154,9 @@ class LabLinks:
     async def isolate(self, name: NodeId) -> OutcomeMessage:
         """Cut all links between a node and its peers. Clients can still reach the node."""
         self._nodes.process(name)
-        return await self._cut(LinkCut("isolate", frozenset((name,))), f"{name} was isolated.")
+        return await self._apply_cut(
+            LinkCut("isolate", frozenset((name,))), f"{name} was isolated."
+        )
 
     async def partition(self, side: tuple[NodeId, ...]) -> OutcomeMessage:
         """Cut every link between `side` and the rest."""
@@ -162,7 +166,7 @@ class LabLinks:
         if not side or not rest:
             raise LabError("A partition needs nodes on both sides.", kind="one-sided-partition")
         message = f"The network was split: {' '.join(side)} cannot reach {' '.join(rest)}."
-        return await self._cut(LinkCut("partition", frozenset(side)), message)
+        return await self._apply_cut(LinkCut("partition", frozenset(side)), message)
 
     async def cut(self, a: NodeId, b: NodeId, *, one_way: bool = False) -> OutcomeMessage:
         """Cut the link between two nodes in both directions, or only from `a` to `b`."""
@@ -174,14 +178,14 @@ class LabLinks:
             )
         cut = LinkCut("cut", frozenset((a,)), frozenset((b,)), one_way)
         link = describe_link(a, b, one_way=one_way)
-        return await self._cut(cut, f"{link[0].upper()}{link[1:]} was cut.")
+        return await self._apply_cut(cut, f"{link[0].upper()}{link[1:]} was cut.")
 
     async def heal(self, name: NodeId | None = None, *, undoable: bool = True) -> OutcomeMessage:
         """Heal all cuts, including those of other clients, or only the isolation of the node `name`."""
         cuts = list(self._cuts.acts)
         if name is not None:
             cuts = [cut for cut in cuts if cut == self._cuts.find_isolating_cut(name)]
-        healed_others = name is None and await self._heal_faults_of_other_clients()
+        healed_others = name is None and await self._try_heal_external_faults()
         if not cuts and not healed_others:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
             commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
@@ -201,7 +205,7 @@ class LabLinks:
             )
         return message
 
-    async def _heal_faults_of_other_clients(self) -> bool:
+    async def _try_heal_external_faults(self) -> bool:
         """Clear the network faults of each node that has more rules than the lab gave it, and return
         whether there was such a node. `sync_faults` then restores the lab's own faults.
         """
@@ -321,22 +325,22 @@ class LabLinks:
             return f"The delay of {name} was removed."
         return f"Packets from {name} are now delayed by {delay_ms:,} ms."
 
-    async def _cut(self, cut: LinkCut, message: str) -> OutcomeMessage:
-        if not self._cuts.add(cut):
+    async def _apply_cut(self, cut: LinkCut, success_message: str) -> OutcomeMessage:
+        if not self._cuts.try_add(cut):
             raise LabError("Those links are already cut. Heal them first.", kind="already-cut")
-        self._emit_cut(cut)
+        self._emit_cut_event(cut)
         try:
             await self.sync_faults()
         except LabError:
             self._cuts.remove(cut)
-            self._facts.emit(FaultHealed(cut.kind, *self._cut_endpoints(cut)))
+            self._facts.emit(FaultHealed(cut.kind, *self._node_and_cut_peers(cut)))
             raise
         self._undo_stack.push(
             UndoStep(
                 "heal the links", lambda: self._heal_cuts([cut]), lambda: cut in self._cuts.acts
             )
         )
-        return message
+        return success_message
 
     async def _heal_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
@@ -346,29 +350,31 @@ class LabLinks:
             await self.sync_faults(require_all=True)
         except LabError:
             for active_cut in cuts:
-                self._cuts.add(active_cut)  # Allow the heal to be retried.
+                self._cuts.try_add(active_cut)  # Allow the heal to be retried.
             raise
         for active_cut in cuts:
-            self._facts.emit(FaultHealed(active_cut.kind, *self._cut_endpoints(active_cut)))
+            self._facts.emit(FaultHealed(active_cut.kind, *self._node_and_cut_peers(active_cut)))
         return "The links were healed."
 
     async def _restore_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
-            self._cuts.add(active_cut)
-            self._emit_cut(active_cut)
+            self._cuts.try_add(active_cut)
+            self._emit_cut_event(active_cut)
         await self.sync_faults()
         return "The links were cut again."
 
-    def _emit_cut(self, cut: LinkCut) -> None:
+    def _emit_cut_event(self, cut: LinkCut) -> None:
         direction = "out" if cut.one_way else "both"
-        self._facts.emit(FaultInjected(cut.kind, *self._cut_endpoints(cut), direction=direction))
+        self._facts.emit(
+            FaultInjected(cut.kind, *self._node_and_cut_peers(cut), direction=direction)
+        )
 
-    def _cut_endpoints(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
+    def _node_and_cut_peers(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
         """Return the two sides of a network cut, in the form that its event uses. The result is the
         first node of `cut.side`, and all nodes on the other side.
         """
-        side = sorted(cut.side, key=natural_order)
-        others = sorted(cut.others, key=natural_order)
+        side = sorted(cut.side, key=natural_sort_key)
+        others = sorted(cut.others, key=natural_sort_key)
         return side[0], tuple(others or [n for n in self._nodes.names() if n not in cut.side])
 
 
@@ -396,7 +402,7 @@ async def _sync_node_faults(
         await _fault(node.http_address, "heal", peers=sorted(ended))
         node.one_way_peers -= ended
     if node.cut_peers != blocked_peers:
-        await set_cuts(node.http_address, node.cut_peers, blocked_peers)
+        await update_blocked_peers(node.http_address, node.cut_peers, blocked_peers)
         node.cut_peers = blocked_peers
     if begun := one_way_peers - node.one_way_peers:
         await _fault(node.http_address, "cut", peers=sorted(begun), direction="out")

@@ -90,7 +90,7 @@ class LocalCluster:
         self._thread.start()
         try:
             atexit.register(self.close)
-            self._call(self._lab.start)
+            self._run_on_loop(self._lab.start)
             self.wait_until_ready()
         except BaseException:  # Includes Ctrl-C. The caller has no object to close yet.
             self.close()
@@ -163,44 +163,44 @@ class LocalCluster:
 
     def kill(self, node: str) -> None:
         """Kill a node with SIGKILL. Its data directory remains."""
-        self._call(lambda: self._lab.kill(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.kill(_node_id(node)))
 
     def wipe(self, node: str) -> None:
         """Kill a node and delete its data directory."""
-        self._call(lambda: self._lab.wipe(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.wipe(_node_id(node)))
 
     def start(self, node: str) -> None:
         """Restart a node that was killed or has left."""
-        self._call(lambda: self._lab.restart(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.restart(_node_id(node)))
 
     def pause(self, node: str) -> None:
         """Suspend a node with SIGSTOP. It accepts connections but doesn't respond."""
-        self._call(lambda: self._lab.pause(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.pause(_node_id(node)))
 
     def resume(self, node: str) -> None:
         """Resume a paused node."""
-        self._call(lambda: self._lab.resume(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.resume(_node_id(node)))
 
     def split(self, *nodes: str) -> None:
         """Partition the network between the given nodes and the rest. Clients reach both sides."""
-        self._call(lambda: self._lab.links.partition(tuple(map(_node_id, nodes))))
+        self._run_on_loop(lambda: self._lab.links.partition(tuple(map(_node_id, nodes))))
 
     def heal(self) -> None:
         """End all network partitions, if there are any."""
         try:
-            self._call(self._lab.links.heal)
+            self._run_on_loop(self._lab.links.heal)
         except ClusterError as error:
             if error.kind != "not-cut":
                 raise
 
     def add(self) -> str:
         """Start an additional node, and return its name."""
-        self._call(self._lab.add)
+        self._run_on_loop(self._lab.add_node)
         return self.nodes[-1]
 
     def leave(self, node: str) -> None:
         """Move a node's partitions to other nodes, and stop the node."""
-        self._call(lambda: self._lab.leave(_node_id(node)))
+        self._run_on_loop(lambda: self._lab.leave(_node_id(node)))
 
     def wait_until_ready(self) -> None:
         """Wait until the nodes agree on the ring, and have transferred all partitions and hints.
@@ -209,8 +209,8 @@ class LocalCluster:
         seconds without progress, or after 20 seconds if only hints remain.
         """
         if not (
-            self._call(self._lab.wait_until_serving)
-            and self._call(self._lab.wait_for_hint_delivery)
+            self._run_on_loop(self._lab.wait_until_serving)
+            and self._run_on_loop(self._lab.wait_for_hint_delivery)
         ):
             raise ClusterError(
                 "the cluster is not ready, and no data is moving between its nodes. "
@@ -220,7 +220,7 @@ class LocalCluster:
 
     # --- the event loop --------------------------------------------------------------------------
 
-    def _call(self, action: Callable[[], Awaitable[T]]) -> T:
+    def _run_on_loop(self, action: Callable[[], Awaitable[T]]) -> T:
         """Run an action on the lab's event loop, and wait for its result."""
 
         async def run_tracked() -> T:

@@ -30,14 +30,14 @@ from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.process import (
     READY_WITHIN_S,
-    Child,
+    ChildProcess,
     NodeFailure,
-    Ready,
+    StartedNode,
     kill_child,
     send_signal,
 )
 from cluster.undecodable import UNDECODABLE
-from cluster.values.members import Address, NodeId, natural_order
+from cluster.values.members import Address, NodeId, natural_sort_key
 
 T = TypeVar("T")
 GUARD_ENDS_WITHIN_S = 2.0
@@ -82,13 +82,13 @@ class CleanupProcess:
         self._directories.append(path)
         self._send_line(b"d" + os.fsencode(path))
 
-    def register_variable(self, assignment: str) -> None:
+    def register_processes_by_env(self, assignment: str) -> None:
         """Register every process whose environment contains `NAME=VALUE`. This needs `/proc`."""
         self._send_line(b"e" + os.fsencode(assignment))
 
-    def register_mark(self, mark: int) -> None:
-        """Register every process that has a mark from `cleanup.mark_process`. This needs `/proc`."""
-        self._send_line(b"m%d" % mark)
+    def register_processes_by_marker(self, marker_id: int) -> None:
+        """Register every process that has a mark from `cleanup.mark_process_for_cleanup`. This needs `/proc`."""
+        self._send_line(b"m%d" % marker_id)
 
     def register(self, pid: int) -> None:
         self._send_line(b"+%d" % pid)
@@ -132,7 +132,7 @@ LINES_KEPT = 8
 LINE_BYTES_MAX = 65_536
 
 
-class NodeStart(Struct, frozen=True):
+class NodeLaunchOptions(Struct, frozen=True):
     name: NodeId
     data: str
     cluster: str
@@ -183,16 +183,16 @@ class NodeProcess:
 
     def __init__(
         self,
-        process: Child,
-        ready: Ready,
-        errors: asyncio.Task[deque[str]],
-        output: asyncio.StreamReader | None = None,
+        process: ChildProcess,
+        ready: StartedNode,
+        stderr_tail: asyncio.Task[deque[str]],
+        stdout: asyncio.StreamReader | None = None,
     ) -> None:
-        self._output = output
+        self._output = stdout
         self.failure: NodeFailure | None = None
         """The fatal error that the node reported, if any. `wait` sets it."""
         self._process = process
-        self._errors = errors
+        self._errors = stderr_tail
         self.ready = ready
         self.paused = False
 
@@ -201,7 +201,7 @@ class NodeProcess:
         return self._process.pid
 
     @property
-    def ended(self) -> bool:
+    def has_exited(self) -> bool:
         """Whether the process is known to have exited."""
         return self._process.returncode is not None
 
@@ -224,7 +224,7 @@ class NodeProcess:
         """Send SIGTERM, which makes the node leave the cluster gracefully."""
         send_signal(self._process, signal.SIGTERM)
 
-    async def wait(self) -> str:
+    async def wait_for_exit_reason(self) -> str:
         """Wait for the process to exit, and return a description of why it exited. The description
         is its fatal error, its last line of error output, or its exit status.
         """
@@ -269,7 +269,7 @@ async def _read_last_lines(stream: asyncio.StreamReader) -> deque[str]:
 
 
 async def start_node(
-    launch: NodeStart, register_pid: Callable[[int], None], server: ForkServer | None = None
+    launch: NodeLaunchOptions, register_pid: Callable[[int], None], server: ForkServer | None = None
 ) -> NodeProcess:
     """Start a node and wait for its ready line. If that fails, kill the process and raise an error.
 
@@ -296,7 +296,7 @@ async def start_node(
     try:
         async with asyncio.timeout(READY_WITHIN_S):
             line = await process.stdout.readline()
-        ready = msgspec.json.decode(line, type=Ready) if line else None
+        ready = msgspec.json.decode(line, type=StartedNode) if line else None
     except (TimeoutError, ValueError, *UNDECODABLE):
         ready = None
     except BaseException:
@@ -327,7 +327,7 @@ def _decode_failure(line: bytes) -> NodeFailure | None:
         return None
 
 
-def _start_failure_message(launch: NodeStart, last_line: str) -> str:
+def _start_failure_message(launch: NodeLaunchOptions, last_line: str) -> str:
     if last_line:
         return f"{launch.name} did not start: {last_line}"
     return (
@@ -368,10 +368,10 @@ class LabNode:
     None while the node is down.
     """
 
-    def __init__(self, name: NodeId, data: Path, number: int = 0) -> None:
+    def __init__(self, name: NodeId, data_dir: Path, number: int = 0) -> None:
         self.name = name
         self.number = number
-        self.data = data
+        self.data = data_dir
         self.gossip = ANY_PORT
         self.http_address = ANY_PORT
         self.process: NodeProcess | None = None
@@ -413,7 +413,7 @@ class LabNodes:
         """Create the entry for a new node. `number` must exceed the numbers of all earlier nodes
         (default: the next number).
         """
-        if len(self.not_departed()) >= NODES_MAX:
+        if len(self.current_members()) >= NODES_MAX:
             raise LabError(
                 f"A local cluster cannot have more than {NODES_MAX} nodes.", kind="too-many-nodes"
             )
@@ -426,17 +426,17 @@ class LabNodes:
         """Remove the entry of a node that failed to start."""
         self._by_name.pop(node.name, None)
 
-    def not_departed(self) -> list[LabNode]:
+    def current_members(self) -> list[LabNode]:
         """Return the nodes that have not left, including dead ones, in natural order."""
         nodes = (node for node in self._by_name.values() if not node.left)
-        return sorted(nodes, key=lambda node: natural_order(node.name))
+        return sorted(nodes, key=lambda node: natural_sort_key(node.name))
 
     def names(self) -> tuple[NodeId, ...]:
-        return tuple(node.name for node in self.not_departed())
+        return tuple(node.name for node in self.current_members())
 
     def running(self) -> list[LabNode]:
         """Return the nodes that are running and not paused."""
-        return [s for s in self.not_departed() if s.process is not None and not s.process.paused]
+        return [s for s in self.current_members() if s.process is not None and not s.process.paused]
 
     def all(self) -> list[LabNode]:
         """Return all nodes, including those that have left."""

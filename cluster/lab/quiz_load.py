@@ -15,7 +15,7 @@ from random import Random
 
 from msgspec import Struct
 
-from cluster.analysis.availability import Availability
+from cluster.analysis.availability import AvailabilityTracker
 from cluster.analysis.history import (
     ClientOperation,
     OperationKind,
@@ -25,8 +25,9 @@ from cluster.analysis.history import (
     decode_value,
 )
 from cluster.analysis.masters import MasterSpan
+from cluster.config import TimeUs
 from cluster.facts import WorkloadCounted
-from cluster.lab.connections import PlayerConnections, Reading
+from cluster.lab.connections import PlayerConnections, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.ledger import AnswerLedger, LostWriteReport
 from cluster.lab.processes import NodeAddresses
@@ -50,11 +51,13 @@ class QuizAnswerGenerator:
     the last question, a new round overwrites the old answers, so the number of keys stays bounded.
     """
 
-    def __init__(self, random: Random, keys_max: int, rooms: int = 4, players: int = 10) -> None:
+    def __init__(
+        self, random: Random, keys_max: int, room_count: int = 4, players_per_room: int = 10
+    ) -> None:
         self._random = random
-        self._rooms = rooms
-        self._players = players
-        self._questions = max(1, keys_max // (rooms * players))
+        self._rooms = room_count
+        self._players = players_per_room
+        self._questions = max(1, keys_max // (room_count * players_per_room))
         self._question = 0
         self._round = 1
         self._waiting: list[tuple[int, int]] = []
@@ -82,19 +85,24 @@ class LoadHistory(OperationLog[ClientOperation]):
     availability, even if it is configured to store no operations.
     """
 
-    def __init__(self, began: int, kept_max: int) -> None:
-        super().__init__(kept_max)
-        self.running = Availability(began)
-        self.writing = Availability(began)
+    def __init__(self, began: TimeUs, operations_max: int) -> None:
+        super().__init__(operations_max)
+        self.running = AvailabilityTracker(began)
+        self.writing = AvailabilityTracker(began)
         """Availability of writes alone, because reads can succeed while writes fail."""
         self.final: dict[str, tuple[str, ...]] = {}
         """The values that the last audit read, by key. Keys that it could not read are omitted."""
 
     def begin_operation(
-        self, kind: OperationKind, key: str, at: int, value: bytes = b"", read: Iterable[bytes] = ()
+        self,
+        kind: OperationKind,
+        key: str,
+        at: TimeUs,
+        value: bytes = b"",
+        replaced_values: Iterable[bytes] = (),
     ) -> ClientOperation:
-        """Record the start of an operation. `read` contains the values that a write replaces."""
-        replaced = self.writes_that_produced(key, map(decode_value, read))
+        """Record the start of an operation. `replaced_values` contains the values that a write replaces."""
+        replaced = self.find_write_numbers(key, map(decode_value, replaced_values))
         operation = ClientOperation(
             0, 0, kind, key, at, value=decode_value(value), dependencies=replaced
         )
@@ -111,12 +119,12 @@ class LoadHistory(OperationLog[ClientOperation]):
         read_values: tuple[str, ...] = (),
     ) -> None:
         super().end(operation, outcome, at, read_values)
-        self.running.add(operation, self.waiting_since())
+        self.running.record_operation(operation, self.oldest_pending_start())
         if operation.is_mutation:
-            self.writing.add(operation, self.waiting_since(writes_only=True))
+            self.writing.record_operation(operation, self.oldest_pending_start(writes_only=True))
 
     def to_run_history(
-        self, master_spans: tuple[MasterSpan, ...] = (), *, siblings: bool, until: int
+        self, master_spans: tuple[MasterSpan, ...] = (), *, siblings: bool, until: TimeUs
     ) -> RunHistory:
         """Return the history for the consistency checker.
 
@@ -240,9 +248,9 @@ class Workload:
                 self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue
             if len(self.ledger) > 0 and self._random.random() < self.options.reads_share:
-                self._tasks.spawn(self._look_up(self.ledger.random_key(self._random)))
+                self._tasks.spawn(self._run_read_operation(self.ledger.random_key(self._random)))
             else:
-                self._tasks.spawn(self._write_answer())
+                self._tasks.spawn(self._write_quiz_answer())
 
     async def write_extra_answers(self, count: int, concurrency: int = 16) -> None:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
@@ -250,11 +258,11 @@ class Workload:
 
         async def write_next_answers() -> None:
             for _ in remaining:
-                await self._write_answer()
+                await self._write_quiz_answer()
 
         await asyncio.gather(*(write_next_answers() for _ in range(concurrency)))
 
-    async def _write_answer(self) -> None:
+    async def _write_quiz_answer(self) -> None:
         answer = self._quiz.next_answer()
         self.ledger.record_attempt(answer.key, answer.value)
         before = await self._read_and_log_history(answer.key) if answer.overwrites else None
@@ -294,12 +302,12 @@ class Workload:
         self._successes += 1
         self.ledger.record_acknowledged(answer.key, answer.value)
 
-    async def _look_up(self, key: str) -> None:
+    async def _run_read_operation(self, key: str) -> None:
         reading = await self._read_and_log_history(key)
         self._attempts += 1
         self._successes += reading is not None
 
-    async def _read_and_log_history(self, key: str) -> Reading | None:
+    async def _read_and_log_history(self, key: str) -> QuorumReadResult | None:
         operation = self.history.begin_operation("read", key, self._facts.now())
         reading = await self._read(key, operation)
         if reading is None:
@@ -308,7 +316,9 @@ class Workload:
             self._end_operation(operation, "ok", reading.values)
         return reading
 
-    async def _read(self, key: str, operation: ClientOperation | None = None) -> Reading | None:
+    async def _read(
+        self, key: str, operation: ClientOperation | None = None
+    ) -> QuorumReadResult | None:
         for node in self._nodes_in_request_order():
             if operation is not None:
                 operation.node = node.name
@@ -353,8 +363,8 @@ class Workload:
         successes, self._successes = self._successes, 0
         running, now = self.history.running, self._facts.now()
         share = running.total.success_rate
-        outage = running.longest_outage(now, self.history.waiting_since())
-        writing, waiting = self.history.writing, self.history.waiting_since(writes_only=True)
+        outage = running.longest_outage(now, self.history.oldest_pending_start())
+        writing, waiting = self.history.writing, self.history.oldest_pending_start(writes_only=True)
         self._facts.emit(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
@@ -402,11 +412,11 @@ class Workload:
         await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))
         audit = LostWriteReport(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
         self._audited = audit.checked
-        self._unreadable = len(audit.unreadable)
+        self._unreadable = len(audit.unreadable_keys)
         self._audits += 1
         return audit
 
-    async def _read_with_retries(self, key: str) -> Reading | None:
+    async def _read_with_retries(self, key: str) -> QuorumReadResult | None:
         for _ in range(self.options.audit_rounds):
             reading = await self._read(key)
             if reading is not None:

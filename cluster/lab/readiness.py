@@ -17,19 +17,19 @@ from cluster.lab.processes import (
     LabNodes,
 )
 from cluster.lab.progress import TransferProgress
-from cluster.store.ring import build_layout
+from cluster.store.ring import build_architecture_ring
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, MemberState, NodeId
 
 
 async def is_serving(
     http_address: Address,
-    names: frozenset[NodeId],
+    expected_nodes: frozenset[NodeId],
     architecture: ArchitectureConfig,
     *,
     allow_absent_members: bool = False,
 ) -> bool:
-    """Return whether a node is ready to serve clients in a cluster that consists of `names`.
+    """Return whether a node is ready to serve clients in a cluster that consists of `expected_nodes`.
 
     The node's ring must have the expected members, and no partition transfer may be in progress. In
     an architecture with a master, the node must also know the master and see all other nodes as
@@ -38,17 +38,19 @@ async def is_serving(
     snapshot = await _snapshot(http_address)
     if snapshot is None or snapshot.receiving:
         return False
-    expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
+    expected_members = frozenset(
+        build_architecture_ring(architecture, RingConfig(), tuple(expected_nodes)).members
+    )
     ring_members = frozenset(snapshot.ring.members)
     alive = {
         member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
     }
     known = frozenset((*alive, snapshot.name))
     if allow_absent_members:
-        ring_complete, members_visible = expected_members <= ring_members, names <= known
+        ring_complete, members_visible = expected_members <= ring_members, expected_nodes <= known
     else:
         ring_complete = expected_members == ring_members
-        members_visible = names == known or architecture.kind == "masterless"
+        members_visible = expected_nodes == known or architecture.kind == "masterless"
     # A newly elected master leads only after it has read the state of a majority.
     followed = snapshot.followed_master
     has_master = bool(followed.master) and (followed.master != snapshot.name or followed.leads)

@@ -21,7 +21,7 @@ from cluster.messages import RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.receipts import ID_BYTES, WriteId
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 
 ROOM_TIMEOUT_S: Final = 1.5
 """Seconds to wait for a response before trying another node. This is longer than a room handoff."""
@@ -130,7 +130,9 @@ class QuizRoomWorkload:
         # Posing the current question again has no effect, so every player sends it first.
         right = number % len(choices)
         question = {"number": number, "question": text, "choices": choices, "right": right}
-        if await self._call(room, {"ask": question}) and await self._call(room, {"answer": answer}):
+        if await self._try_call_room(room, {"ask": question}) and await self._try_call_room(
+            room, {"answer": answer}
+        ):
             self.answered += 1
         else:
             self.failed += 1
@@ -138,7 +140,7 @@ class QuizRoomWorkload:
     async def crash_room(self, room: str) -> None:
         await self._try_each_node(RoomRequest(room, "call", _encode({"crash": {}})))
 
-    async def run_quiz_room(self, room: str, durability: Keep) -> int:
+    async def run_quiz_and_count_acks(self, room: str, durability: Durability) -> int:
         """Open a quiz room, submit answers to it, and return how many were acknowledged. `durability`
         specifies how the room's state is preserved if its node fails.
 
@@ -146,7 +148,7 @@ class QuizRoomWorkload:
         """
         replies = [
             await self._request_with_retries(request)
-            for request in short.short_quiz(room, durability)
+            for request in short.sample_quiz_requests(room, durability)
         ]
         return sum(map(short.is_answer_counted, replies))
 
@@ -168,7 +170,7 @@ class QuizRoomWorkload:
             kind="room-no-answer",
         )
 
-    async def _call(self, room: str, message: dict[str, Any]) -> bool:
+    async def _try_call_room(self, room: str, message: dict[str, Any]) -> bool:
         request = RoomRequest(room, "call", _encode(message), again=True)
         return await self._try_each_node(request) is not None
 
@@ -180,7 +182,7 @@ class QuizRoomWorkload:
         for node in nodes[: self.options.tries_max]:
             age_us = (time.monotonic_ns() - began_ns) // 1_000
             attempt = replace(
-                request, write_id=write_id.repeated(age_us) if is_repeat else write_id
+                request, write_id=write_id.for_retry(age_us) if is_repeat else write_id
             )
             client = self._connections.connection_to(node.name, node.gossip)
             response = await client.send_room_request(attempt)

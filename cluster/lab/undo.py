@@ -33,7 +33,7 @@ class UndoStack:
     def push(self, inverse: UndoStep) -> None:
         self._inverses.append(inverse)
 
-    def label(self) -> str:
+    def next_step_label(self) -> str:
         """Return the label of the step that `pop` would return, or "" if there is none."""
         self._drop_stale_steps()
         return self._inverses[-1].label if self._inverses else ""

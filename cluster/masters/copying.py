@@ -8,14 +8,14 @@ from functools import partial
 from cluster.config import ArchitectureConfig, Config
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import WritesDiscarded
-from cluster.masters.replication import is_stamped, write_stamp_of
+from cluster.masters.replication import has_write_stamp, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
     CopyPage,
     CopyRequest,
 )
-from cluster.outbox import OnDisk, Outbox
+from cluster.outbox import OnPersisted, Outbox
 from cluster.store.ring import partition_of
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.versions import (
@@ -34,7 +34,9 @@ def key_is_in_partition(config: Config, partition: int, key: bytes) -> bool:
     return partition_of(key, config.ring.partitions) == partition
 
 
-def copy_page(config: Config, records: Records, request: CopyRequest, seq: int) -> CopyPage | None:
+def read_sync_page(
+    config: Config, records: Records, request: CopyRequest, write_seq: int
+) -> CopyPage | None:
     """Return the requested page of this node's records, or None if the partition doesn't exist."""
     if request.partition >= config.ring.partitions:
         return None
@@ -42,7 +44,7 @@ def copy_page(config: Config, records: Records, request: CopyRequest, seq: int) 
     rows = records.scan(request.partition, request.after, size)
     last = not rows or not records.scan(request.partition, rows[-1][0], 1)
     page = tuple((key, record.versions) for key, record in rows)
-    return CopyPage(request.number, request.partition, page, last, seq)
+    return CopyPage(request.number, request.partition, page, last, write_seq)
 
 
 def scan_partition(config: Config, records: Records, partition: int) -> PartitionCopy:
@@ -55,7 +57,7 @@ def scan_partition(config: Config, records: Records, partition: int) -> Partitio
     return copy
 
 
-class CopyReader:
+class FullSyncReader:
     """A reader that fetches all of another node's records, one page at a time."""
 
     def __init__(
@@ -64,14 +66,14 @@ class CopyReader:
         members: Membership,
         source: NodeId,
         term: int,
-        number: int,
+        request_id: int,
         on_partition: Callable[[int, PartitionCopy, int], None],
     ) -> None:
         self._out = out
         self._config: ArchitectureConfig = out.config.architecture
         self._members = members
         self.holder = source
-        self.number = number
+        self.number = request_id
         self._term = term
         self._on_partition = on_partition
         """Callback for each complete partition. It receives the partition, its records and the last
@@ -104,7 +106,8 @@ class CopyReader:
         self._copy.update(
             (key, versions)
             for key, versions in page.records
-            if key_is_in_partition(self._out.config, page.partition, key) and is_stamped(versions)
+            if key_is_in_partition(self._out.config, page.partition, key)
+            and has_write_stamp(versions)
         )
         if not page.last and page.records:
             self._after = page.records[-1][0]
@@ -117,7 +120,7 @@ class CopyReader:
             self.request_page()
 
 
-class MasterCopy:
+class FollowerReplica:
     """A follower's copy of the master's data.
 
     A follower copies all data when it misses a write or changes master. Each partition is replaced
@@ -140,7 +143,7 @@ class MasterCopy:
         """
         self.durable = 0
         """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
-        self._reader: CopyReader | None = None
+        self._reader: FullSyncReader | None = None
         self._discarded = 0
         self._report_discards = report_discards
         """Whether a master acknowledges writes without followers. If so, discarded writes are
@@ -164,28 +167,28 @@ class MasterCopy:
         self._received_seq, self.durable, self._discarded = -1, 0, 0
         self._number += 1
         on_partition = partial(self._replace_partition, self._number)
-        self._reader = CopyReader(
+        self._reader = FullSyncReader(
             self._out, self._members, self.master, self.term, self._number, on_partition
         )
         self._reader.request_page()
 
-    def on_heartbeat(self, seq: int) -> None:
-        """Handle a heartbeat from the master. `seq` is the master's number of writes. If this node
+    def on_heartbeat(self, master_write_seq: int) -> None:
+        """Handle a heartbeat from the master. `master_write_seq` is the master's number of writes. If this node
         has received fewer writes, it copies all data again.
         """
         if self._reader is not None:
             self._reader.retry_timed_out_page()
-        elif self._received_seq < seq:
+        elif self._received_seq < master_write_seq:
             self._start_full_sync()
 
     def store_replicated_write(
-        self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnDisk
+        self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnPersisted
     ) -> None:
         """Store a write that the master has replicated to this node, and then call
         `callback`. `extra_writes` has additional disk writes to store at the same time.
         """
         is_valid_key = key_is_in_partition(self._out.config, body.partition, body.key)
-        if not is_valid_key or not is_stamped(body.versions):
+        if not is_valid_key or not has_write_stamp(body.versions):
             return  # An invalid write gets no response.
         existing = self._records.load(body.partition, body.key)
         writes = extra_writes
@@ -218,11 +221,11 @@ class MasterCopy:
             reader.on_page(page)
 
     def _replace_partition(
-        self, number: int, partition: int, copy: PartitionCopy, _seq: int
+        self, sync_id: int, partition: int, master_copy: PartitionCopy, _write_seq: int
     ) -> None:
         """Replace the local records of a partition with the master's records."""
-        writes = tuple(self._diff_partition(partition, copy))
-        if number != self._number or self._reader is None:
+        writes = tuple(self._diff_partition(partition, master_copy))
+        if sync_id != self._number or self._reader is None:
             return
         last = self._reader.is_done
         if last:
@@ -233,7 +236,7 @@ class MasterCopy:
         received_seq = self._received_seq
 
         def on_stored(error: str) -> None:
-            if number != self._number:
+            if sync_id != self._number:
                 return
             if error:
                 self._start_full_sync()
@@ -242,26 +245,26 @@ class MasterCopy:
 
         self._out.persist(writes, on_stored)
 
-    def _diff_partition(self, partition: int, copy: PartitionCopy) -> Iterator[DiskWrite]:
+    def _diff_partition(self, partition: int, master_copy: PartitionCopy) -> Iterator[DiskWrite]:
         current_term = (self.term, self.master)
         local_copy = scan_partition(self._out.config, self._records, partition)
         for key, local_versions in local_copy.items():
             local_stamp = write_stamp_of(local_versions)
-            master_stamp = write_stamp_of(copy[key]) if key in copy else None
+            master_stamp = write_stamp_of(master_copy[key]) if key in master_copy else None
             if master_stamp == local_stamp:
-                copy[key] = with_receipts(local_versions, copy[key].receipts)
-                if copy[key] == local_versions:
-                    del copy[key]
+                master_copy[key] = with_receipts(local_versions, master_copy[key].receipts)
+                if master_copy[key] == local_versions:
+                    del master_copy[key]
             elif (local_stamp.term, local_stamp.master) == current_term and (
                 master_stamp is None or master_stamp < local_stamp
             ):
-                copy.pop(key, None)  # The key was written while the copy was in flight.
+                master_copy.pop(key, None)  # The key was written while the copy was in flight.
             else:
                 lost = master_stamp is None or master_stamp.term < local_stamp.term
                 self._discarded += lost and local_stamp.master == self._out.name
                 if master_stamp is None:
                     yield DropRecord(partition, key)
-        for key, versions in copy.items():
+        for key, versions in master_copy.items():
             yield PutRecord(partition, key, Record(versions))
 
     @property

@@ -149,7 +149,7 @@ class Election:
         """
         return self._voted_term == self._promise.term and self._promise.to == master
 
-    def may_acknowledge(self, master: NodeId) -> bool:
+    def may_ack_master(self, master: NodeId) -> bool:
         """Return whether this node may acknowledge messages from `master`.
 
         The node must be sure that it hasn't voted in a later term. A node whose disk was wiped
@@ -182,7 +182,7 @@ class Election:
         if not self._promise.lost:
             self._save(replace(self._promise, lost=True))
 
-    def mark_copy_complete(self, cluster_id: int = 0) -> None:
+    def mark_fully_synced(self, cluster_id: int = 0) -> None:
         """Record that this node has a complete copy of a master's data. `cluster_id` is the ID of the
         cluster that the data comes from.
         """
@@ -192,7 +192,7 @@ class Election:
         if promise != self._promise:
             self._save(promise)
 
-    def record_master_served(self, synced_voters_mask: int = 0) -> None:
+    def mark_cluster_served(self, synced_voters_mask: int = 0) -> None:
         """Record that a master has served requests.
 
         `synced_voters_mask` is a bit mask of voters that have stored a complete copy of the data. These
@@ -207,7 +207,7 @@ class Election:
         """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
         return sum(self._bits.get(name, 0) for name in names)
 
-    def unsaved_vote(self) -> tuple[PutMeta, ...]:
+    def pending_vote_writes(self) -> tuple[PutMeta, ...]:
         """Return the disk write that stores this node's vote, or an empty tuple if the vote is
         already durable.
 
@@ -223,7 +223,7 @@ class Election:
             self._save(self._promise)
 
     def _save(
-        self, vote_state: _DurableVoteState, callback: Callable[[], None] | None = None
+        self, vote_state: _DurableVoteState, on_saved: Callable[[], None] | None = None
     ) -> None:
         self._promise, self._write_refused = vote_state, False
         self._founders.established = vote_state.served
@@ -233,21 +233,21 @@ class Election:
             if not error:
                 self._durable_term = max(self._durable_term, vote_state.term)
                 self.intact_on_disk = vote_state.intact
-                if callback is not None:
-                    callback()
+                if on_saved is not None:
+                    on_saved()
 
         self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(vote_state)),), on_stored)
 
     def record_vote(
-        self, term: int, to: NodeId, callback: Callable[[], None] | None = None
+        self, term: int, candidate: NodeId, callback: Callable[[], None] | None = None
     ) -> None:
         """Record a vote for a candidate in a new term, and call `callback` once the vote is on disk."""
         self._candidacy = (0, False)
-        self._save(replace(self._promise, term=term, to=to), callback)
+        self._save(replace(self._promise, term=term, to=candidate), callback)
 
     # --- requesting votes ---------------------------------------------------------------------
 
-    def start_pre_vote(self) -> bool:
+    def start_pre_vote(self) -> HasWon:
         """Start a pre-vote. Return True if this node's own vote is enough to win it."""
         return self._request_votes(self.voted_term + 1, pre_vote=True)
 
@@ -264,7 +264,7 @@ class Election:
 
         self.record_vote(term, self._out.name, on_vote_stored)
 
-    def _request_votes(self, term: int, *, pre_vote: bool) -> bool:
+    def _request_votes(self, term: int, *, pre_vote: bool) -> HasWon:
         """Request votes from the other voters. Return whether this node's own vote is already
         enough.
         """
@@ -306,22 +306,22 @@ class Election:
         term, pre_vote = self._candidacy
         return bool(term) and not pre_vote and self.quorum is None and self._try_conclude_election()
 
-    def _record_vote(self, name: NodeId, vote: Vote) -> None:
-        self._votes[name] = vote
+    def _record_vote(self, voter: NodeId, vote: Vote) -> None:
+        self._votes[voter] = vote
         self._founded = self._founded or vote.intact or vote.served or vote.restored
 
     def _granted_votes(self) -> dict[NodeId, Vote]:
         return {name: vote for name, vote in self._votes.items() if vote.granted}
 
     def _try_conclude_election(self) -> bool:
-        quorum = self._find_quorum()
+        quorum = self._satisfied_quorum_rule()
         _, pre_vote = self._candidacy
         if quorum is None or not (pre_vote or self._has_enough_responses()):
             return False
         self.quorum = quorum
         return True
 
-    def _find_quorum(self) -> Quorum | None:
+    def _satisfied_quorum_rule(self) -> Quorum | None:
         granted = self._granted_votes()
         if sum(vote.intact for vote in granted.values()) >= self.needed:
             return "majority"
@@ -374,10 +374,10 @@ class Election:
 
     def reachable_voters(self) -> list[NodeId]:
         """Return the other voters that this node hasn't marked as dead."""
-        return [name for name in self._members.others(MemberState.SUSPECT) if name in self.voters]
+        return [name for name in self._members.peers(MemberState.SUSPECT) if name in self.voters]
 
     @property
-    def own_vote_counts(self) -> bool:
+    def is_own_vote_valid(self) -> bool:
         """Whether this node's vote for itself is valid and counts toward the majority."""
         own_vote = self._votes.get(self._out.name)
         return own_vote is not None and self._is_valid_vote(own_vote)
@@ -416,7 +416,7 @@ class Election:
         *,
         master_is_recent: bool,
         disk_verified: bool = True,
-    ) -> bool:
+    ) -> VoteGranted:
         """Respond to a vote request, and return whether the candidate received a new vote.
 
         `master_is_recent` means that this node recently received a master's heartbeat. `disk_verified` is false
@@ -432,7 +432,7 @@ class Election:
             self.record_vote(body.term, sender, lambda: self._send_vote(body, sender, granted=True))
             return True
         is_repeat = eligible and (body.term, sender) == (self.voted_term, self.voted_candidate)
-        self._send_vote(body, sender, granted=is_repeat and not self.unsaved_vote())
+        self._send_vote(body, sender, granted=is_repeat and not self.pending_vote_writes())
         return False
 
     def _send_vote(self, body: VoteRequest, sender: NodeId, *, granted: bool) -> None:

@@ -16,7 +16,7 @@ from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded
 from cluster.inputs import TimerKey
-from cluster.masters.copying import MasterCopy, copy_page
+from cluster.masters.copying import FollowerReplica, read_sync_page
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.masters.replication import MasterWrites
 from cluster.membership.membership import Membership
@@ -62,7 +62,7 @@ class Failover(ForwardingPolicy):
         self._writes = MasterWrites(
             out, out.config.data, members, records, operations, lambda holders: out.name in holders
         )
-        self._copy = MasterCopy(out, members, records, report_discards=True)
+        self._copy = FollowerReplica(out, members, records, report_discards=True)
         self._term = 0
         """The highest term that this node knows of."""
         self._master: NodeId = NOBODY
@@ -114,7 +114,7 @@ class Failover(ForwardingPolicy):
         A founding member that this node hasn't seen yet counts as live, because it may still be
         starting.
         """
-        live = set(self._members.others(MemberState.SUSPECT))
+        live = set(self._members.peers(MemberState.SUSPECT))
         unseen = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()
         return sum(1 for name in live | unseen if name < self._out.name and name != self._master)
 
@@ -130,7 +130,7 @@ class Failover(ForwardingPolicy):
         self._out.emit(TermBegan(term))
         self._writes.send_heartbeat()
 
-    def _follow(self, master: NodeId, term: int, reason: str) -> None:
+    def _follow_master(self, master: NodeId, term: int, reason: str) -> None:
         if self._is_master:
             self._is_master = False
             self._writes.end_term()
@@ -152,14 +152,16 @@ class Failover(ForwardingPolicy):
                     )
                     self._become_master(f"{sender} is also master, but has the higher name")
                 return
-            self._follow(sender, body.term, f"{sender} is also master and has the lower name")
+            self._follow_master(
+                sender, body.term, f"{sender} is also master and has the lower name"
+            )
         elif sender != self._master:
             master_is_recent = now - self._last_contact_at < self._config.failover_after_us
             if self._master and master_is_recent and self._master < sender:
                 return
-            self._follow(sender, body.term, f"{sender} announced itself as master")
+            self._follow_master(sender, body.term, f"{sender} announced itself as master")
         elif body.term != self._copy.term:
-            self._follow(sender, body.term, f"{sender} started a new term")
+            self._follow_master(sender, body.term, f"{sender} started a new term")
         self._last_contact_at = now
         self._copy.on_heartbeat(body.seq)
         self._members.send(sender, HeartbeatAck(body.term, self._copy.durable, body.round))
@@ -182,7 +184,7 @@ class Failover(ForwardingPolicy):
         return False
 
     def expired(self, op: Operation) -> None:
-        self._relays.expired(op, "the disk did not respond in time")
+        self._relays.on_timeout(op, "the disk did not respond in time")
 
     # --- messages from peers ------------------------------------------------------------------
 
@@ -198,7 +200,7 @@ class Failover(ForwardingPolicy):
                     self._copy.store_replicated_write(body, (), lambda _error: None)
             case CopyRequest():
                 if self._is_master and body.term == self._writes.term:
-                    page = copy_page(self._out.config, self._records, body, self._writes.seq)
+                    page = read_sync_page(self._out.config, self._records, body, self._writes.seq)
                     if page is not None:
                         self._members.send(sender, page)
             case CopyPage():

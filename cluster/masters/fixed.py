@@ -49,7 +49,7 @@ class SingleMaster(ForwardingPolicy):
         return self._is_master
 
     def expired(self, op: Operation) -> None:
-        self._relays.expired(op)
+        self._relays.on_timeout(op)
 
     def timer(self, key: TimerKey) -> None:
         """Do nothing, because this policy sets no timers."""
@@ -121,7 +121,7 @@ class PrimaryPolicy(SingleMaster):
             if self._config.queue_max and self._out.now - op.started >= timeout:
                 self._reject_expired(op)
                 continue
-            suboperation = self._operations.open_background_copy(op)
+            suboperation = self._operations.begin_suboperation(op)
             suboperation.traced, suboperation.causes = op.traced, op.causes
             self._serving, self._suboperation = op, suboperation.number
             self._execute(suboperation)
@@ -146,14 +146,16 @@ class PrimaryPolicy(SingleMaster):
         dropped. Otherwise it stays in the queue.
         """
         if not self._is_master:
-            self._relays.expired(op)
+            self._relays.on_timeout(op)
         elif op is self._serving:
-            self._relays.finish_unknown(op, "the worker has not responded yet")
+            self._relays.finish_indeterminate(op, "the worker has not responded yet")
         elif self._config.queue_max:
             self._queue.remove(op)
             self._reject_expired(op)
         else:
-            self._relays.finish_unknown(op, f"the request is still queued at {self._out.name}")
+            self._relays.finish_indeterminate(
+                op, f"the request is still queued at {self._out.name}"
+            )
 
     def _reject_expired(self, op: Operation) -> None:
         self._relays.refuse(

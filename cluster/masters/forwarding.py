@@ -40,7 +40,7 @@ class ForwardedRequests:
             return
         state = self._members.state(master)
         if state is None or state > MemberState.SUSPECT:
-            dead_reason = f"the master, {master}, is marked as {state.word}" if state else ""
+            dead_reason = f"the master, {master}, is marked as {state.label}" if state else ""
             self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master
@@ -55,7 +55,7 @@ class ForwardedRequests:
         outcome: Outcome = "failed" if is_read else "not written"
         self._operations.finish(op, Refusal(503, error, f"{prefix}: {reason}"), outcome)
 
-    def finish_unknown(self, op: Operation, reason: str) -> None:
+    def finish_indeterminate(self, op: Operation, reason: str) -> None:
         """Finish an operation whose outcome is unknown."""
         if isinstance(op.request, GetRequest):
             self._operations.finish(op, Refusal(503, "no answer", f"not read: {reason}"), "failed")
@@ -84,20 +84,20 @@ class ForwardedRequests:
         """Finish the operations that were forwarded to a node whose connection broke."""
         for op in list(self._operations.open.values()):
             if op.relayed_to == name:
-                self.finish_unknown(
+                self.finish_indeterminate(
                     op, f"the connection to the master, {name}, was lost before it responded"
                 )
 
-    def expired(self, op: Operation, local_reason: str = "") -> None:
+    def on_timeout(self, op: Operation, local_reason: str = "") -> None:
         """Finish a client operation that timed out.
 
         If the operation was forwarded, the error says that the master didn't respond. If this node
         is the master, `local_reason` gives the reason to report.
         """
         if local_reason and not op.relayed_to:
-            self.finish_unknown(op, op.last_error or local_reason)
+            self.finish_indeterminate(op, op.last_error or local_reason)
             return
-        self.finish_unknown(op, f"the master, {op.relayed_to}, did not respond in time")
+        self.finish_indeterminate(op, f"the master, {op.relayed_to}, did not respond in time")
 
 
 class ForwardingPolicy:

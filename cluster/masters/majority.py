@@ -69,7 +69,7 @@ from cluster.config import ArchitectureConfig
 from cluster.effects import Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused
 from cluster.inputs import TimerKey
-from cluster.masters.copying import MasterCopy, copy_page
+from cluster.masters.copying import FollowerReplica, read_sync_page
 from cluster.masters.election import Election
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.masters.read_index import ReadIndex
@@ -132,7 +132,7 @@ class Majority(ForwardingPolicy):
         )
         self._writes.on_refused = self._on_write_failed
         self._writes.make_heartbeat = self._make_heartbeat
-        self._copy = MasterCopy(out, members, records, report_discards=False)
+        self._copy = FollowerReplica(out, members, records, report_discards=False)
         self._master: NodeId = NOBODY
         self._recovery: Recovery | None = None
         """The recovery in progress after this node won an election, or None."""
@@ -203,7 +203,7 @@ class Majority(ForwardingPolicy):
         was_paused = now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us
         self._ticked_at = now
         self._election.retry_failed_save()
-        self._mark_intact_if_synced()
+        self._mark_synced_if_caught_up()
         if self._elected:
             self._tick_as_master()
         elif was_paused:
@@ -218,15 +218,15 @@ class Majority(ForwardingPolicy):
                 self._election.start_election(self._on_elected)
         self._schedule_tick()
 
-    def _mark_intact_if_synced(self) -> None:
+    def _mark_synced_if_caught_up(self) -> None:
         """Mark this node's disk as intact if it now has a complete copy of the master's data. The
         master must be known to be the current one.
         """
         copy, election = self._copy, self._election
-        if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
-            election.mark_copy_complete(self._origin)
+        if copy.durable and (self._master_confirmed or election.may_ack_master(copy.master)):
+            election.mark_fully_synced(self._origin)
 
-    def _may_respond_to(self, peer: NodeId, *, to_vote: bool) -> bool:
+    def _may_respond_to(self, peer: NodeId, *, is_election: bool) -> bool:
         """Return whether this node may respond to `peer` yet.
 
         This node's disk might have been restored from an old backup, which only its peers can
@@ -236,23 +236,23 @@ class Majority(ForwardingPolicy):
         disks = self._members.disks
         if self._election.current or not disks.may_be_older_copy:
             return True
-        others = self._election.reachable_voters() if to_vote else ()
+        others = self._election.reachable_voters() if is_election else ()
         unchecked = sorted({peer, *others} - disks.checked_by)
         for name in unchecked:
             disks.request_check(name)
         waited = self._out.now - self._booted_at >= self._config.election_after_us
         return not unchecked or (waited and peer not in unchecked)
 
-    def _make_heartbeat(self, term: int, seq: int, number: int, serves: bool) -> Heartbeat:
+    def _make_heartbeat(self, term: int, write_seq: int, round_id: int, serving: bool) -> Heartbeat:
         return Heartbeat(
             term,
-            seq,
-            number,
-            serves,
+            write_seq,
+            round_id,
+            serving,
             voters=self._members.founders.checksum,
             origin=self._origin,
             enrolled=self._election.synced_voters_mask,
-            confirmed=self._read_index.majority_acked_round(number),
+            confirmed=self._read_index.majority_acked_round(round_id),
             founding=self._election.quorum == "founding",
             commits=self._members.disks.commits,
         )
@@ -264,7 +264,7 @@ class Majority(ForwardingPolicy):
             self._recovery.retry_timed_out_pages()
             if now - self._recovery.began > _RECOVERY_TIMEOUTS_MAX * self._config.survey_timeout_us:
                 self._step_down("a majority did not send its data in time")
-            self._recover()
+            self._advance_recovery()
             return
         responding = self._read_index.count_responding_voters(now - self._config.election_after_us)
         if responding < self._election.needed:
@@ -272,7 +272,7 @@ class Majority(ForwardingPolicy):
                 f"only {responding} of {len(self._election.voters)} voters are responding"
             )
         else:
-            self._maybe_serve()
+            self._start_serving_if_ready()
             self._writes.send_heartbeat()
 
     # --- becoming master and stepping down ------------------------------------------------------
@@ -295,15 +295,15 @@ class Majority(ForwardingPolicy):
             self._records,
             election.voted_term,
             needed,
-            own_copy_counts=election.own_vote_counts,
+            count_own_replica=election.is_own_vote_valid,
             wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
         )
         self._recovery = recovery
         for voter in self._election.nodes_that_voted_for_us():
-            recovery.start_reading_voter(voter)
-        self._recover()
+            recovery.fetch_voter_data(voter)
+        self._advance_recovery()
 
-    def _recover(self) -> None:
+    def _advance_recovery(self) -> None:
         recovery = self._recovery
         if recovery is not None and recovery.is_complete and not self._merging:
             recovery.read_local_records()
@@ -328,14 +328,14 @@ class Majority(ForwardingPolicy):
             if error:
                 self._step_down(f"cannot write the recovered data to disk: {error}")
                 return
-            self._election.mark_copy_complete(self._origin)
+            self._election.mark_fully_synced(self._origin)
             self._synced_voters.add(self._out.name)
             self._writes.send_heartbeat()
-            self._maybe_serve()
+            self._start_serving_if_ready()
 
         self._out.persist(writes, on_stored)
 
-    def _maybe_serve(self) -> None:
+    def _start_serving_if_ready(self) -> None:
         """Start serving client requests as master, if enough voters have stored the data that was
         recovered after the election.
         """
@@ -345,7 +345,7 @@ class Majority(ForwardingPolicy):
         recorded = election.intact_on_disk and election.first_founders <= synced
         if recorded or election.has_any_master_served:
             self._serves = self._writes.serves = True
-            election.record_master_served(election.voter_bitmask(synced))
+            election.mark_cluster_served(election.voter_bitmask(synced))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -362,7 +362,7 @@ class Majority(ForwardingPolicy):
             self._relays.refuse(op, "no master", reason)
         for op in list(self._operations.open.values()):
             if not op.executing and not op.relayed_to:
-                self._relays.finish_unknown(op, reason)
+                self._relays.finish_indeterminate(op, reason)
 
     def _on_write_failed(self, reason: str) -> None:
         if self._elected:
@@ -450,7 +450,7 @@ class Majority(ForwardingPolicy):
             self._writes.finish_read(op, versions)
 
     def expired(self, op: Operation) -> None:
-        self._relays.expired(op, "a majority did not confirm it in time")
+        self._relays.on_timeout(op, "a majority did not confirm it in time")
 
     # --- messages from peers ------------------------------------------------------------------
 
@@ -463,7 +463,7 @@ class Majority(ForwardingPolicy):
                 self._members.record_commit_count(sender, body.commits)
                 self._on_heartbeat(body, sender)
             case Accept():
-                self._on_accept(body, sender)
+                self._on_replicated_write(body, sender)
             case Relayed():
                 self._relays.on_master_response(body, sender)
             case VoteRequest():
@@ -472,17 +472,17 @@ class Majority(ForwardingPolicy):
                 self._members.record_commit_count(sender, body.commits)
                 self._on_vote(body, sender)
             case CopyRequest():
-                self._on_copy_request(body, sender)
+                self._on_full_sync_request(body, sender)
             case CopyPage():
                 if self._recovery is not None:
                     self._recovery.on_page(body, sender)
-                    self._recover()
+                    self._advance_recovery()
                 else:
                     self._copy.on_page(body, sender)
 
     def _on_vote_request(self, body: VoteRequest, sender: NodeId) -> None:
         election = self._election
-        same_founders = self._members.founders.accept_checksum(body.voters, sender)
+        same_founders = self._members.founders.verify_peer_checksum(body.voters, sender)
         if not same_founders or election.has_other_cluster_id(body.origin):
             return
         master_is_recent = (
@@ -490,7 +490,7 @@ class Majority(ForwardingPolicy):
         )
         if not body.pre_vote and body.term > election.voted_term and self._elected:
             self._step_down(f"{sender} is a candidate for term {body.term}")
-        cleared = self._may_respond_to(sender, to_vote=True)
+        cleared = self._may_respond_to(sender, is_election=True)
         if election.on_vote_request(
             body, sender, master_is_recent=master_is_recent, disk_verified=cleared
         ):
@@ -500,7 +500,7 @@ class Majority(ForwardingPolicy):
         election, copy = self._election, self._copy
         # Every read causes a heartbeat, so a master is checked only once per term.
         known = copy.master == sender and copy.term == body.term == election.voted_term
-        if not known and not self._accept_master(body, sender):
+        if not known and not self._try_follow_master(body, sender):
             return
         self._last_contact_at = self._out.now
         self._postpone_candidacy()
@@ -510,10 +510,10 @@ class Majority(ForwardingPolicy):
             # A master of an earlier release doesn't report confirmed rounds.
             self._master_confirmed = not body.voters or body.confirmed >= self._first_round
             if body.founding and not body.serves and election.has_voted_for(sender):
-                election.mark_copy_complete(body.origin)  # A new cluster has no data to copy.
-            self._mark_intact_if_synced()
+                election.mark_fully_synced(body.origin)  # A new cluster has no data to copy.
+            self._mark_synced_if_caught_up()
         if body.serves:
-            election.record_master_served(body.enrolled)
+            election.mark_cluster_served(body.enrolled)
             if body.voters:
                 self._members.founders.save()
         copy.on_heartbeat(body.seq)
@@ -521,15 +521,15 @@ class Majority(ForwardingPolicy):
             body.term,
             copy.durable if election.intact_on_disk else 0,
             body.round,
-            election.may_acknowledge(sender),
+            election.may_ack_master(sender),
             self._members.disks.commits,
         )
         self._members.send(sender, ack)
 
-    def _accept_master(self, body: Heartbeat, sender: NodeId) -> bool:
+    def _try_follow_master(self, body: Heartbeat, sender: NodeId) -> bool:
         """Start following the sender of a heartbeat. Return False if this node must not follow it."""
         election = self._election
-        if not self._members.founders.accept_checksum(body.voters, sender):
+        if not self._members.founders.verify_peer_checksum(body.voters, sender):
             return False
         if election.has_other_cluster_id(body.origin):
             if body.serves:
@@ -538,7 +538,7 @@ class Majority(ForwardingPolicy):
         if body.term < election.voted_term:
             self._reject_stale_master(body, sender)
             return False
-        if not self._may_respond_to(sender, to_vote=False):
+        if not self._may_respond_to(sender, is_election=False):
             return False
         if body.term > election.voted_term:
             self._enter_term(body.term, sender)
@@ -547,7 +547,7 @@ class Majority(ForwardingPolicy):
         self._copy.follow_master(sender, body.term)
         return True
 
-    def _on_accept(self, body: Accept, sender: NodeId) -> None:
+    def _on_replicated_write(self, body: Accept, sender: NodeId) -> None:
         election = self._election
         if body.term < election.voted_term:
             self._reject_stale_master(body, sender)
@@ -556,14 +556,14 @@ class Majority(ForwardingPolicy):
             return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
         self._last_contact_at = self._out.now
         self._postpone_candidacy()
-        election.record_master_served()
-        address, counts = self._members.address(sender), election.may_acknowledge(sender)
+        election.mark_cluster_served()
+        address, counts = self._members.address(sender), election.may_ack_master(sender)
 
         def on_stored(error: str) -> None:
             response = Accepted(body.number, body.term, error, counts, self._members.disks.commits)
             self._out.send(sender, address, "stream", response)
 
-        self._copy.store_replicated_write(body, election.unsaved_vote(), on_stored)
+        self._copy.store_replicated_write(body, election.pending_vote_writes(), on_stored)
 
     def _halt_on_divergent_history(self, master: NodeId) -> None:
         name = self._out.name
@@ -605,21 +605,21 @@ class Majority(ForwardingPolicy):
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)
                     if self._serves:
-                        self._election.record_master_served(
+                        self._election.mark_cluster_served(
                             self._election.voter_bitmask(self._synced_voters)
                         )
-                    self._maybe_serve()
+                    self._start_serving_if_ready()
                 self._finish_confirmed_reads()
             case Accepted():
                 if not body.refused:
                     self._writes.on_persisted(body.number, sender)
 
     def _on_vote(self, body: Vote, sender: NodeId) -> None:
-        if not self._members.founders.accept_checksum(body.voters, sender):
+        if not self._members.founders.verify_peer_checksum(body.voters, sender):
             return
         if body.served and self._election.has_other_cluster_id(body.origin):
             return
-        if not self._may_respond_to(sender, to_vote=True):
+        if not self._may_respond_to(sender, is_election=True):
             body = replace(body, granted=False)
         if body.promised > self._election.voted_term:
             self._enter_term(body.promised, NOBODY)
@@ -630,11 +630,11 @@ class Majority(ForwardingPolicy):
             case "elected":
                 self._on_elected()
             case "late" if self._recovery is not None:
-                self._recovery.start_reading_voter(sender)
+                self._recovery.fetch_voter_data(sender)
             case _:
                 pass
 
-    def _on_copy_request(self, body: CopyRequest, sender: NodeId) -> None:
+    def _on_full_sync_request(self, body: CopyRequest, sender: NodeId) -> None:
         if body.term != self._election.voted_term:
             return
         is_master = self._elected and self._recovery is None
@@ -643,7 +643,7 @@ class Majority(ForwardingPolicy):
                 self._last_contact_at = self._out.now
                 self._postpone_candidacy()
             seq = self._writes.seq if is_master else 0
-            page = copy_page(self._out.config, self._records, body, seq)
+            page = read_sync_page(self._out.config, self._records, body, seq)
             if page is not None and (is_master or self._election.may_vote):
                 self._pages.append((sender, page))
                 self._out.set_timer(("policy", "read"), self._out.now)

@@ -25,14 +25,14 @@ class ReadIndex:
         """The time and round of each other voter's latest heartbeat acknowledgement."""
         self._reads: deque[tuple[int, Operation]] = deque()
 
-    def start_term(self, others: frozenset[NodeId], needed: int, now: int) -> None:
+    def start_term(self, other_voters: frozenset[NodeId], quorum_size: int, now: int) -> None:
         """Reset the state for a new term, treating every voter as having just responded."""
-        self._needed = needed - 1
-        self._acknowledged = dict.fromkeys(others, (now, 0))
+        self._needed = quorum_size - 1
+        self._acknowledged = dict.fromkeys(other_voters, (now, 0))
 
-    def record_ack(self, voter: NodeId, number: int, now: int) -> None:
+    def record_ack(self, voter: NodeId, heartbeat_round: int, now: int) -> None:
         _, last = self._acknowledged.get(voter, (0, 0))
-        self._acknowledged[voter] = (now, max(last, number))
+        self._acknowledged[voter] = (now, max(last, heartbeat_round))
 
     def count_responding_voters(self, since_us: int) -> int:
         """Return the number of voters that acknowledged a heartbeat since `since_us`, including this
@@ -48,9 +48,9 @@ class ReadIndex:
             return latest_round
         return sorted(last for _, last in self._acknowledged.values())[-self._needed]
 
-    def queue_read(self, op: Operation, number: int) -> None:
-        """Queue a read until a majority has acknowledged the heartbeat round `number`."""
-        self._reads.append((number, op))
+    def queue_read(self, op: Operation, heartbeat_round: int) -> None:
+        """Queue a read until a majority has acknowledged the heartbeat round `heartbeat_round`."""
+        self._reads.append((heartbeat_round, op))
 
     def pop_confirmed_reads(self) -> list[Operation]:
         """Remove and return the queued reads that are ready to be served. A read is ready once a

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.effects import PutRecord, Records
-from cluster.masters.copying import CopyReader, PartitionCopy, scan_partition
+from cluster.masters.copying import FullSyncReader, PartitionCopy, scan_partition
 from cluster.masters.replication import LastWriteSeq, WriteStamp, restamp_record, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -33,38 +33,40 @@ class Recovery:
         members: Membership,
         records: Records,
         term: int,
-        needed: int,
+        quorum_size: int,
         *,
-        own_copy_counts: bool,
+        count_own_replica: bool,
         wait_for_all: bool = False,
     ) -> None:
         self._out = out
         self._members = members
         self._records = records
         self._term = term
-        self._needed = needed
+        self._needed = quorum_size
         """Number of copies to read. A write that is in this many copies doesn't need to be
         rewritten.
         """
-        self._own_counts = own_copy_counts
+        self._own_counts = count_own_replica
         """Whether this node's own disk counts as a copy. A new disk doesn't, because it lacks
         earlier writes.
         """
         self._wait_for_all = wait_for_all
         """Whether to wait for every voter that was queried and is still reachable."""
-        self._readers: dict[NodeId, CopyReader] = {}
+        self._readers: dict[NodeId, FullSyncReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}
         self._own: list[PartitionCopy] = []
         self.began = out.now
 
-    def start_reading_voter(self, voter: NodeId) -> None:
+    def fetch_voter_data(self, voter: NodeId) -> None:
         """Start reading a voter's copy of the data."""
         copy = self._copies.setdefault(voter, {})
 
         def on_partition(partition: int, rows: PartitionCopy, _seq: int) -> None:
             copy[partition] = rows
 
-        reader = CopyReader(self._out, self._members, voter, self._term, self._term, on_partition)
+        reader = FullSyncReader(
+            self._out, self._members, voter, self._term, self._term, on_partition
+        )
         self._readers[voter] = reader
         reader.request_page()
 
@@ -84,7 +86,7 @@ class Recovery:
         if done + self._own_counts < self._needed:
             return False
         return not self._wait_for_all or all(
-            reader.is_done or name not in self._members.others(MemberState.SUSPECT)
+            reader.is_done or name not in self._members.peers(MemberState.SUSPECT)
             for name, reader in self._readers.items()
         )
 

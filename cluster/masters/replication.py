@@ -2,7 +2,7 @@
 
 The master numbers its writes consecutively, stores each one and sends it to all members
 (`MasterWrites`). A follower stores the writes in order, and copies all data again if it misses one
-(`copying.MasterCopy`). The policy decides which node is master and how many disks must store a write.
+(`copying.FollowerReplica`). The policy decides which node is master and how many disks must store a write.
 
 Writes are ordered by (term, sequence number). A record is an ordinary `Versions`, so storage,
 clients and exports work without knowing about masters. It has one sibling, whose actor encodes the
@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.config import DataConfig
+from cluster.config import DataConfig, TimeUs
 from cluster.effects import PutRecord, Records
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -40,7 +40,7 @@ from cluster.store.conditions import check_precondition
 from cluster.store.operations import OpenOperations, Operation, WriteRequest
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
-from cluster.values.typed_records import UpdateRejection, update_versions
+from cluster.values.typed_records import UpdateRejection, apply_crdt_update
 from cluster.values.versions import (
     EMPTY,
     Context,
@@ -82,20 +82,20 @@ def write_stamp_of(versions: Versions) -> WriteStamp:
     if not versions.siblings:
         return NO_WRITE
     sibling = versions.siblings[0]
-    match = _parse_actor(sibling.actor)
+    match = _parse_term_and_master(sibling.actor)
     return NO_WRITE if match is None else WriteStamp(match[0], sibling.counter, match[1])
 
 
 @lru_cache(maxsize=256)
-def _parse_actor(actor: str) -> tuple[int, NodeId] | None:
+def _parse_term_and_master(actor_id: str) -> tuple[int, NodeId] | None:
     """Return the term and the master in an actor ID. The result is cached, because each write
     parses the ID three times.
     """
-    match = _ACTOR.fullmatch(actor)
+    match = _ACTOR.fullmatch(actor_id)
     return None if match is None else (int(match[2], 16), NodeId(match[1]))
 
 
-def is_stamped(versions: Versions) -> bool:
+def has_write_stamp(versions: Versions) -> bool:
     """Return whether a record has the format that a master writes. Such a record has exactly one
     value, and its version vector mentions only the write of that value.
     """
@@ -106,7 +106,7 @@ def is_stamped(versions: Versions) -> bool:
 
 
 def make_stamped_record(
-    stamp: WriteStamp, value: bytes | None, content_type: str, written_at: int
+    stamp: WriteStamp, value: bytes | None, content_type: str, written_at: TimeUs
 ) -> Versions:
     """Create a record that contains `value`. The record's version is the term, sequence number and
     master in `stamp`.
@@ -138,14 +138,14 @@ def apply_write(
             return make_stamped_record(stamp, None, "", now)
         case request:
             actor = master_actor_id(stamp.master, stamp.term)
-            result = update_versions(stored, actor, request.update, now, limits)
+            result = apply_crdt_update(stored, actor, request.update, now, limits)
             if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = result.siblings[-1]
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
 
 
-def _context_for_receipt(receipt: Receipt, current: Versions) -> Context:
+def _version_of_applied_write(receipt: Receipt, current: Versions) -> Context:
     """Return the version of the write that has `receipt`. If the write is still the key's `current`
     value, a recovery may have given it a version in a later term.
     """
@@ -219,9 +219,9 @@ class MasterWrites:
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
         """Builds a heartbeat from its first four fields."""
 
-    def start_term(self, term: int, seq: int = 1) -> None:
-        """Start a new term as master. Sequence numbers up to `seq` are already in use."""
-        self.term, self.seq, self.round, self.serves = term, seq, 0, False
+    def start_term(self, term: int, last_write_seq: int = 1) -> None:
+        """Start a new term as master. Sequence numbers up to `last_write_seq` are already in use."""
+        self.term, self.seq, self.round, self.serves = term, last_write_seq, 0, False
         self._writes, self._keys = {}, {}
         self._archive.clear()
 
@@ -229,11 +229,11 @@ class MasterWrites:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
         self._writes, self._keys = {}, {}
 
-    def send_heartbeat(self) -> int:
+    def send_heartbeat(self) -> HeartbeatRound:
         """Send a heartbeat to all members and return its round number."""
         self.round += 1
         body = self.make_heartbeat(self.term, self.seq, self.round, self.serves)
-        for name in self._members.others(MemberState.SUSPECT):
+        for name in self._members.peers(MemberState.SUSPECT):
             self._members.send(name, body)
         return self.round
 
@@ -277,7 +277,7 @@ class MasterWrites:
         op.versions = result
         self._writes[op.number] = _PendingWrite(self.seq, key, result, set())
         body = Accept(op.number, self.term, self.seq, partition, key, result)
-        for name in self._members.others(MemberState.SUSPECT):
+        for name in self._members.peers(MemberState.SUSPECT):
             self._members.send(name, body, traced=op.traced, key=key)
         term = self.term
 
@@ -303,7 +303,7 @@ class MasterWrites:
         now, receipts = self._out.now, current.receipts
         if write_id is not None:
             if receipts and (applied := self._archive.find(key, receipts, write_id)):
-                op.earlier_context = _context_for_receipt(applied[0], current)
+                op.earlier_context = _version_of_applied_write(applied[0], current)
                 return with_receipts(current, applied)
             if write_id.age_us and not self._archive.covers_writes_since(
                 key, receipts, now - write_id.age_us
@@ -319,19 +319,19 @@ class MasterWrites:
         self._archive.archive_dropped(key, current.receipts, result.receipts)
         return result
 
-    def on_persisted(self, number: int, holder: NodeId) -> None:
+    def on_persisted(self, operation_id: int, replica: NodeId) -> None:
         """Record that a node has stored a write on disk. If enough nodes now have the write, commit
         it and respond to the client.
         """
-        write = self._writes.get(number)
+        write = self._writes.get(operation_id)
         if write is None:
             return
-        write.holders.add(holder)
+        write.holders.add(replica)
         if not self._is_committed(write.holders):
             return
-        del self._writes[number]
+        del self._writes[operation_id]
         self._finish_write(write, committed=True)
-        op = self._operations.open.get(number)
+        op = self._operations.open.get(operation_id)
         if op is not None and not op.answered:
             op.done = sorted(write.holders)
             op.primaries = len(op.done)
@@ -340,11 +340,11 @@ class MasterWrites:
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, siblings)
             self._operations.finish(op, response, "ok")
 
-    def on_persisted_through(self, holder: NodeId, seq: int) -> None:
-        """Record that a node has persisted all writes up to `seq`."""
+    def on_persisted_through(self, replica: NodeId, last_write_seq: int) -> None:
+        """Record that a node has persisted all writes up to `last_write_seq`."""
         for number, write in list(self._writes.items()):
-            if write.seq <= seq and holder not in write.holders:
-                self.on_persisted(number, holder)
+            if write.seq <= last_write_seq and replica not in write.holders:
+                self.on_persisted(number, replica)
 
     def _finish_write(self, write: _PendingWrite, *, committed: bool) -> None:
         """Stop tracking a write. If it was committed, make it visible to reads."""

@@ -42,15 +42,15 @@ class ReplacedDisks:
         """The previous `Claim.disk` of each member that has a new disk."""
         self._recovered: set[NodeId] = set()
 
-    def names(self) -> tuple[NodeId, ...]:
+    def member_names(self) -> tuple[NodeId, ...]:
         return tuple(sorted(self._previous_disks))
 
-    def on_claim_replaced(self, claim: Claim, old: Claim) -> None:
+    def on_member_updated(self, claim: Claim, old: Claim) -> None:
         """Update the set of members with new disks after a member's record has changed. `claim` is
         the new membership record, and `old` is the previous one.
         """
         name = claim.name
-        if claim.forgotten:
+        if claim.is_forcibly_removed:
             self._previous_disks.pop(name, None)
         elif _left_after_drain(claim):
             self._recovered.add(name)
@@ -58,7 +58,7 @@ class ReplacedDisks:
             self._previous_disks.setdefault(name, old.disk)
             self._recovered.discard(name)
 
-    def mark_recovered(self, name: NodeId) -> bool:
+    def mark_recovered(self, name: NodeId) -> AllRecovered:
         """Record that a member has recovered all of its data.
 
         If every tracked member has now recovered, stop tracking them and return True.
@@ -126,7 +126,7 @@ class DiskCommitCounts:
             return 0
         return reported.earlier if reported.epoch == claim.epoch else reported.highest
 
-    def record_commits(self, claim: Claim, commits: int) -> None:
+    def record_commits(self, claim: Claim, commit_count: int) -> None:
         """Record a commit count that a member reported."""
         reported = self._reported.get(claim.name)
         if reported is None or reported.disk != claim.disk:
@@ -135,8 +135,8 @@ class DiskCommitCounts:
             reported = self._reported[claim.name] = _ReportedCommits(claim.disk, claim.epoch)
         elif reported.epoch < claim.epoch:
             reported.epoch, reported.earlier = claim.epoch, reported.highest
-        if commits > reported.highest:
-            reported.highest = commits
+        if commit_count > reported.highest:
+            reported.highest = commit_count
 
 
 def _left_after_drain(claim: Claim) -> bool:

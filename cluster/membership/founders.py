@@ -20,7 +20,7 @@ from cluster.config import SECOND
 from cluster.effects import PutMeta, Records
 from cluster.messages import PushPull
 from cluster.outbox import Outbox
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 
 SAVED_FOUNDERS: Final = "founders"
 """Metadata key of the stored list of founders."""
@@ -30,7 +30,7 @@ CONFLICT_MARGIN_US: Final = 2 * SECOND
 """Time by which a conflict outlasts the longest delay between join attempts, in microseconds."""
 
 
-def format_voter_options(founders: tuple[NodeId, ...]) -> str:
+def format_founders_flags(founders: tuple[NodeId, ...]) -> str:
     """Return the command-line options that correspond to a list of voters."""
     if not founders:
         return "an architecture other than majority"
@@ -46,7 +46,7 @@ class FoundingVoters:
         self._out = out
         architecture = out.config.architecture
         listed = architecture.founders if architecture.kind == "majority" else ()
-        ordered = sorted(listed, key=lambda name: (natural_order(name), name))
+        ordered = sorted(listed, key=lambda name: (natural_sort_key(name), name))
         self.names = tuple(map(NodeId, ordered))
         self._blob = ",".join(self.names).encode()
         self.checksum = crc32(self._blob) + 1
@@ -62,7 +62,7 @@ class FoundingVoters:
         self._conflicts: dict[NodeId, int] = {}
         """The time at which each conflict expires."""
 
-    def verify_disk(self, records: Records) -> bool:
+    def verify_saved_voters(self, records: Records) -> bool:
         """Return whether the list of voters on disk matches the configured list. Halt the node if
         it doesn't.
         """
@@ -89,11 +89,11 @@ class FoundingVoters:
 
         self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
 
-    def has_other_voters(self, view: PushPull) -> bool:
+    def differs_from_peer(self, view: PushPull) -> bool:
         """Return whether the sender of a push/pull message has a different list of voters."""
         return view.founders is not None and view.founders != self.names
 
-    def accept_checksum(self, checksum: int, sender: NodeId) -> bool:
+    def verify_peer_checksum(self, checksum: int, sender: NodeId) -> bool:
         """Return whether the sender's list of voters is compatible with this node's list, by
         comparing checksums. If the lists differ, record the conflict.
         """
@@ -122,14 +122,16 @@ class FoundingVoters:
         """Return the nodes that recently reported a different list of voters."""
         return tuple(sorted(n for n, until in self._conflicts.items() if until > self._out.now))
 
-    def halt_as_newcomer(self, peer_founders: tuple[NodeId, ...], sender: NodeId) -> None:
+    def halt_on_join_mismatch(self, peer_founders: tuple[NodeId, ...], sender: NodeId) -> None:
         """Halt this node, because the cluster that it tries to join has a different list of voters."""
         self._halt_on_voter_mismatch(f"the cluster of {sender}", peer_founders)
 
-    def _halt_on_voter_mismatch(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:
+    def _halt_on_voter_mismatch(
+        self, source_label: str, other_founders: tuple[NodeId, ...]
+    ) -> None:
         self._out.halt(
-            f"{self._out.name} was started with {format_voter_options(self.names)}, but {owner} uses "
-            f"{format_voter_options(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
+            f"{self._out.name} was started with {format_founders_flags(self.names)}, but {source_label} uses "
+            f"{format_founders_flags(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
             "with the cluster's options; a node that isn't a founder joins without a vote",
             failed=True,
             kind="founders-differ",

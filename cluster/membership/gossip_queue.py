@@ -14,7 +14,7 @@ SKIPPED_CLAIMS_MAX: Final = 8
 """
 
 
-def max_claim_bytes(claim: Claim) -> int:
+def max_encoded_size(claim: Claim) -> int:
     """Return an upper bound for the encoded size of a membership record, in bytes."""
     text_length = len(claim.name) + len(claim.gossip) + len(claim.http_address) + len(claim.accuser)
     return 4 * text_length // 3 + 53
@@ -47,13 +47,13 @@ class GossipQueue:
         self._send_counts[claim.name] = 0
         self._by_send_count[0][claim.name] = claim
 
-    def take(self, free_bytes: int, cluster_size: int) -> tuple[Claim, ...]:
+    def take_updates(self, free_bytes: int, cluster_size: int) -> tuple[Claim, ...]:
         """Return queued membership updates that fit in `free_bytes` bytes, and count them as sent.
         `cluster_size` is the cluster size.
         """
         if not self._send_counts:
             return ()
-        claims = self._select_claims(free_bytes)
+        claims = self._select_updates(free_bytes)
         limit = self._retransmit_mult * ceil(log10(cluster_size + 1))
         for claim in claims:
             name = claim.name
@@ -66,14 +66,14 @@ class GossipQueue:
                 self._by_send_count[send_count + 1][name] = claim
         return tuple(claims)
 
-    def _select_claims(self, free_bytes: int) -> list[Claim]:
+    def _select_updates(self, free_bytes: int) -> list[Claim]:
         claims: list[Claim] = []
         skipped = 0
         for bucket in self._by_send_count:
             for claim in bucket.values():
                 if free_bytes < CLAIM_BYTES_MIN or skipped >= SKIPPED_CLAIMS_MAX:
                     return claims
-                size = max_claim_bytes(claim)
+                size = max_encoded_size(claim)
                 if size > free_bytes:
                     skipped += 1
                     continue

@@ -41,11 +41,11 @@ class SavedIdentity(msgspec.Struct, frozen=True, array_like=True):
     before: int
 
 
-def format_cluster_name(cluster: str, identity: str) -> str:
+def format_cluster_name(cluster: str, cluster_id: str) -> str:
     """Format a cluster's name and identity for use in a message."""
-    if not identity:
+    if not cluster_id:
         return f"{cluster} (an earlier release without a cluster ID)"
-    return f"{cluster}/{identity.rpartition('-')[2]}"
+    return f"{cluster}/{cluster_id.rpartition('-')[2]}"
 
 
 class ClusterIdentity:
@@ -64,7 +64,7 @@ class ClusterIdentity:
         self.joining: Callable[[], bool] = lambda: False
         """Callback that returns whether this node is still trying to join a cluster."""
 
-    def boot(self, event: Booted, records: Records) -> None:
+    def load_or_create(self, event: Booted, records: Records) -> None:
         """Load the identity from disk, or create one. The member list must already be restored."""
         saved = decode_or_none(records.meta(SAVED_IDENTITY), SavedIdentity)
         if saved is not None:
@@ -82,7 +82,7 @@ class ClusterIdentity:
         self._out.persist((PutMeta(SAVED_IDENTITY, msgspec.msgpack.encode(saved)),))
 
     @property
-    def value(self) -> str:
+    def cluster_id(self) -> str:
         return self._out.identity
 
     @property
@@ -137,7 +137,7 @@ class ClusterIdentity:
             )
         return True
 
-    def _is_same_cluster(self, packet: Packet, view: PushPull, known: Claim | None) -> bool:
+    def _is_same_cluster(self, packet: Packet, view: PushPull, sender_record: Claim | None) -> bool:
         if view.joins:
             return True
         if not packet.identity:
@@ -148,7 +148,7 @@ class ClusterIdentity:
         claim_about_self = next((claim for claim in view.claims if claim.name == own.name), None)
         if claim_about_self is None:
             return False
-        if known is not None and claim_about_self.epoch in (own.epoch, self.before):
+        if sender_record is not None and claim_about_self.epoch in (own.epoch, self.before):
             return True
         # The sender knows this node at this address, so this node is a member that lost its disk.
         return self.knows_no_peers and claim_about_self.gossip == own.gossip

@@ -77,7 +77,7 @@ class ViewExchange:
 
     def announce_restart(self) -> None:
         """Announce a restart to the previously known members, up to `greetings_max` of them."""
-        names = self._members.others(MemberState.REMOVED)
+        names = self._members.peers(MemberState.REMOVED)
         if len(names) > self._config.greetings_max:
             names = tuple(self._rng.sample(names, self._config.greetings_max))
         for name in names:
@@ -100,7 +100,7 @@ class ViewExchange:
         self.join(seeds, adopt_identity=adopt_identity)
 
     def _is_seed_unreached(self, seed: Address) -> bool:
-        return seed not in self._reached_seeds and self._members.name_at(seed) is None
+        return seed not in self._reached_seeds and self._members.name_by_address(seed) is None
 
     def _unreached_seeds(self) -> list[Address]:
         return [seed for seed in self._seeds if self._is_seed_unreached(seed)]
@@ -108,14 +108,16 @@ class ViewExchange:
     def _send_member_list(self, to: NodeId, address: Address) -> None:
         joins = address in self._join_targets and self._is_seed_unreached(address)
         at = address if address in self._seeds else NOWHERE
-        self._out.send(to, address, "stream", self._make_view(is_reply=False, joins=joins, at=at))
+        self._out.send(
+            to, address, "stream", self._make_push_pull(is_reply=False, is_join=joins, seed=at)
+        )
 
-    def _make_view(self, *, is_reply: bool, joins: bool, at: Address) -> PushPull:
+    def _make_push_pull(self, *, is_reply: bool, is_join: bool, seed: Address) -> PushPull:
         return PushPull(
             self._members.all_claims(),
             is_reply,
-            joins,
-            at,
+            is_join,
+            seed,
             self._partitions,
             self.whole(),
             self._disks.commits,
@@ -144,7 +146,7 @@ class ViewExchange:
 
     def push_pull(self) -> None:
         """Exchange member lists with a random live member, and schedule the next exchange."""
-        others = self._members.others(MemberState.ALIVE)
+        others = self._members.peers(MemberState.ALIVE)
         period = self._config.push_pull_us(len(others) + 1)
         jitter = self._rng.randint(0, period // 4)
         self._out.set_timer(("push-pull",), self._out.now + period - period // 8 + jitter)
@@ -168,7 +170,7 @@ class ViewExchange:
         """
         sender_claim = next((claim for claim in body.claims if claim.name == sender), None)
         if not body.answer:
-            view = self._make_view(is_reply=True, joins=body.joins, at=body.at)
+            view = self._make_push_pull(is_reply=True, is_join=body.joins, seed=body.at)
             if sender_claim is not None:
                 known = self._disks.highest_commit_count(sender_claim)
                 earlier = self._disks.commit_count_before_restart(sender_claim)
@@ -219,10 +221,10 @@ class ViewExchange:
         founders.record_conflict(sender)
         if not view.answer:
             address = next((c.gossip for c in view.claims if c.name == sender), source)
-            answer = self._make_view(is_reply=True, joins=view.joins, at=NOWHERE)
+            answer = self._make_push_pull(is_reply=True, is_join=view.joins, seed=NOWHERE)
             self._out.send(sender, address, "stream", replace(answer, claims=()))
         elif view.established and not self._is_cluster_established():
-            founders.halt_as_newcomer(view.founders or (), sender)
+            founders.halt_on_join_mismatch(view.founders or (), sender)
 
     def reject_other_cluster(self, packet: Packet, source: Address) -> None:
         """Reject a member list exchange from a node of another cluster. The response contains this
@@ -241,7 +243,9 @@ class ViewExchange:
         if self._try_acquire_rate_limit(self._notified_at, newer_claim.name):
             self._out.send(newer_claim.name, source, "datagram", Gossip(), claims=(newer_claim,))
 
-    def notify_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
+    def notify_permanently_removed(
+        self, packet: Packet, member_record: Claim, source: Address
+    ) -> None:
         """Notify a node that an operator has declared it permanently lost, so that it halts.
 
         A joining node that hasn't adopted this cluster's identity accepts only push/pull responses.
@@ -249,10 +253,10 @@ class ViewExchange:
         body = packet.body
         if isinstance(body, PushPull) and not body.answer:
             address = next((c.gossip for c in body.claims if c.name == packet.sender), source)
-            answer = PushPull((known,), True, body.joins, partitions=self._partitions)
+            answer = PushPull((member_record,), True, body.joins, partitions=self._partitions)
             self._out.send(packet.sender, address, "stream", answer)
         else:
-            self.notify_superseded(known, source)
+            self.notify_superseded(member_record, source)
 
     def notify_suspected(self, sender: NodeId, epoch: int) -> None:
         """Notify a sender that it is marked as suspect, dead or removed, so that the sender can
@@ -278,15 +282,15 @@ class ViewExchange:
             own = self._members.own_claim
             self._out.send(peer, claim.gossip, "datagram", Gossip(), claims=(own,))
 
-    def _try_acquire_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
+    def _try_acquire_rate_limit(self, last_sent_us: dict[NodeId, int], name: NodeId) -> bool:
         """Return whether the rate limit allows another notice to a peer. If so, record the current
         time.
 
         The limit is one notice per `NOTICE_INTERVAL_US`.
         """
-        if self._out.now - last_sent.get(name, -NOTICE_INTERVAL_US) < NOTICE_INTERVAL_US:
+        if self._out.now - last_sent_us.get(name, -NOTICE_INTERVAL_US) < NOTICE_INTERVAL_US:
             return False
-        last_sent[name] = self._out.now
+        last_sent_us[name] = self._out.now
         return True
 
 
@@ -312,13 +316,13 @@ class Reconnector:
         config: MembershipConfig,
         roster: MemberTable,
         rng: Random,
-        push: Callable[[NodeId, Address], None],
+        reconnect: Callable[[NodeId, Address], None],
     ) -> None:
         self._out = out
         self._config = config
         self._roster = roster
         self._rng = rng
-        self._push = push
+        self._push = reconnect
         self._backoffs: dict[Address, _Backoff] = {}
 
     def tick(self, unreached_seeds: list[Address]) -> None:

@@ -33,7 +33,7 @@ class _SortedNames:
 
 def _hash_claim(claim: Claim) -> int:
     """Return a 64-bit hash of the name, epoch, incarnation and state in a membership record."""
-    row = " ".join(map(str, (claim.name, *claim.order))).encode()
+    row = " ".join(map(str, (claim.name, *claim.precedence_key))).encode()
     return int.from_bytes(hashlib.blake2b(row, digest_size=8).digest())
 
 
@@ -44,8 +44,8 @@ class MemberTable:
     have to scan all members.
     """
 
-    def __init__(self, own: Claim) -> None:
-        self.me = own.name
+    def __init__(self, own_record: Claim) -> None:
+        self.me = own_record.name
         self.claims: dict[NodeId, Claim] = {}
         self.version = 0
         """Counter that increases with every change. Callers use it to invalidate cached results."""
@@ -58,7 +58,7 @@ class MemberTable:
         """Cached text form of the digest, or an empty string if it must be recomputed."""
         self._ring: tuple[NodeId, ...] | None = None
         self._view: tuple[Claim, ...] | None = None
-        self.put(own)
+        self.put(own_record)
 
     def put(self, claim: Claim) -> None:
         """Store a membership record, replacing any earlier record of the same member."""
@@ -104,7 +104,7 @@ class MemberTable:
             elif was_listed and not is_listed:
                 names.discard(name)
 
-    def others(self, worst_state: MemberState) -> tuple[NodeId, ...]:
+    def peers(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
 
         `worst_state` is the least healthy state to include. For example, `SUSPECT` selects the alive and
@@ -114,7 +114,7 @@ class MemberTable:
 
     def dead_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the dead and removed members, excluding members that left."""
-        known, present = self.others(MemberState.REMOVED), self.others(MemberState.SUSPECT)
+        known, present = self.peers(MemberState.REMOVED), self.peers(MemberState.SUSPECT)
         if len(known) == len(present):
             return ()
         return tuple(n for n in known if self.claims[n].state > MemberState.SUSPECT)
@@ -122,11 +122,11 @@ class MemberTable:
     def ring_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that haven't left, been removed or drained."""
         if self._ring is None:
-            names = sorted((self.me, *self.others(MemberState.DEAD)))
+            names = sorted((self.me, *self.peers(MemberState.DEAD)))
             self._ring = tuple(n for n in names if self.claims[n].on_ring)
         return self._ring
 
-    def name_at(self, address: Address) -> NodeId | None:
+    def name_by_address(self, address: Address) -> NodeId | None:
         """Return the name of the member with this gossip address, or None if there is none."""
         return self._name_by_address.get(address)
 

@@ -23,7 +23,7 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from cluster.config import EPOCH_AHEAD_MS_MAX, MS, SECOND, MembershipConfig
-from cluster.facts import MemberChanged, SuspicionRefuted, Via
+from cluster.facts import MemberChanged, SuspicionRefuted, UpdateSource
 from cluster.membership.disks import DiskCommitCounts, ReplacedDisks
 from cluster.membership.founders import FoundingVoters
 from cluster.membership.gossip_queue import GossipQueue
@@ -63,14 +63,14 @@ class Membership:
     """One node's view of the state of every member."""
 
     def __init__(
-        self, out: Outbox, config: MembershipConfig, gossip: Address, http_address: Address
+        self, out: Outbox, config: MembershipConfig, gossip_address: Address, http_address: Address
     ) -> None:
         self._out = out
         self._config = config
         self.me = out.name
         self.leaving = False
         self.rumours = GossipQueue(config.retransmit_mult)
-        own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, http_address)
+        own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip_address, http_address)
         self.roster = MemberTable(own)
         self.claims = self.roster.claims
         """The newest membership record of each member. Callers must not modify the dictionary."""
@@ -121,7 +121,7 @@ class Membership:
         claim = self.claims.get(name)
         return claim.state if claim is not None else None
 
-    def alive(self, name: NodeId) -> bool:
+    def is_alive(self, name: NodeId) -> bool:
         """Return whether a member is marked as alive. A suspect doesn't count as alive."""
         claim = self.claims.get(name)
         return claim is not None and claim.state is ALIVE
@@ -131,13 +131,13 @@ class Membership:
         claim = self.claims.get(name)
         return claim is not None and claim.state <= SUSPECT
 
-    def others(self, worst_state: MemberState) -> tuple[NodeId, ...]:
+    def peers(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
 
         `worst_state` is the least healthy state to include. For example, `SUSPECT` selects the alive and
         the suspected members.
         """
-        return self.roster.others(worst_state)
+        return self.roster.peers(worst_state)
 
     def ring_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that haven't left, been removed or drained."""
@@ -159,9 +159,9 @@ class Membership:
         """Send a message over a stream to a known member (see `Outbox.send`)."""
         self._out.send(to, self.claims[to].gossip, "stream", body, traced=traced, key=key)
 
-    def name_at(self, address: Address) -> NodeId | None:
+    def name_by_address(self, address: Address) -> NodeId | None:
         """Return the name of the member with this gossip address, or None if there is none."""
-        return self.roster.name_at(address)
+        return self.roster.name_by_address(address)
 
     def digest(self) -> str:
         """Return a short hash of all membership records. Nodes with the same view have the same
@@ -183,23 +183,23 @@ class Membership:
         """Record the round-trip time of a direct ping to a member."""
         self._round_trips[name] = took_us
 
-    def take_round_trips(self) -> dict[NodeId, int]:
+    def take_round_trips_us(self) -> dict[NodeId, int]:
         """Return and clear the round-trip times that were recorded since the previous call."""
         round_trips, self._round_trips = self._round_trips, {}
         return round_trips
 
     # --- incoming claims ----------------------------------------------------------------------
 
-    def record_contact(self, name: NodeId, epoch: int) -> None:
-        """Record that a packet arrived directly from a member. `epoch` identifies the boot of the
+    def record_contact(self, name: NodeId, boot_epoch: int) -> None:
+        """Record that a packet arrived directly from a member. `boot_epoch` identifies the boot of the
         sender's process.
         """
-        self._current_sender = name, epoch
+        self._current_sender = name, boot_epoch
         claim = self.claims.get(name)
-        if claim is not None and claim.epoch == epoch:
+        if claim is not None and claim.epoch == boot_epoch:
             self.last_heard[name] = self._out.now
             if self.suspicions.refused_at:
-                self.suspicions.clear_refusal(name)
+                self.suspicions.clear_refused_connection(name)
 
     def record_commit_count(self, name: NodeId, commits: int) -> None:
         """Record how many disk commits a member has made, as reported in the packet that is being
@@ -209,7 +209,7 @@ class Membership:
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.record_commits(claim, commits)
 
-    def apply_peer_update(self, claim: Claim, via: Via, sender: NodeId) -> None:
+    def apply_peer_update(self, claim: Claim, via: UpdateSource, sender: NodeId) -> None:
         """Apply a membership update from a peer if it is plausible and newer than the stored
         record.
         """
@@ -217,34 +217,36 @@ class Membership:
         if old is claim or (old == claim and claim.state is ALIVE):
             return  # Most claims in a push/pull are unchanged.
         if claim.name == self.me:
-            self._on_claim_about_self(claim, sender)
+            self._on_update_about_self(claim, sender)
         elif old is None:
             self._add_member(claim, via, sender)
         else:
             if via == "pushpull" and claim.state is MemberState.DEAD:
                 claim = replace(claim, state=MemberState.SUSPECT)
-            order, known = claim.order, old.order
+            order, known = claim.precedence_key, old.precedence_key
             if order > known:
                 epoch_ok = claim.epoch == old.epoch or self._is_epoch_plausible(claim)
-                if epoch_ok and self._may_replace(claim, old):
-                    self._apply(claim, via, sender)
+                if epoch_ok and self._may_replace_record(claim, old):
+                    self._apply_update(claim, via, sender)
             elif order == known and claim.state is SUSPECT and claim.accuser:
                 self._confirm_suspicion(claim)
 
-    def _add_member(self, claim: Claim, via: Via, source: NodeId) -> None:
+    def _add_member(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
         if not re.match(NAME_PATTERN, claim.name) or not self._is_epoch_plausible(claim):
             return
-        if len(self.claims) >= MEMBERS_MAX and not self._evict_departed_member(claim):
+        if len(self.claims) >= MEMBERS_MAX and not self._try_make_space_for(claim):
             return
-        if claim.forgotten:
-            later = [c for c in self.claims.values() if c.forgotten and c.epoch >= claim.epoch]
+        if claim.is_forcibly_removed:
+            later = [
+                c for c in self.claims.values() if c.is_forcibly_removed and c.epoch >= claim.epoch
+            ]
             if len(later) >= FORGOTTEN_MAX:
                 return  # The claim is no newer than the lost members that were already discarded.
         if via == "pushpull" and claim.state is MemberState.DEAD:
             claim = replace(claim, state=MemberState.SUSPECT)
-        self._apply(claim, via, source)
+        self._apply_update(claim, via, source)
 
-    def _evict_departed_member(self, newcomer: Claim) -> bool:
+    def _try_make_space_for(self, newcomer: Claim) -> bool:
         """Try to make space in the member table for a new member, and return whether that
         succeeded.
 
@@ -256,7 +258,7 @@ class Membership:
         left = [
             (self.since.get(name, 0), name)
             for name, claim in self.claims.items()
-            if claim.state is MemberState.LEFT and claim.draining and not claim.forgotten
+            if claim.state is MemberState.LEFT and claim.draining and not claim.is_forcibly_removed
         ]
         since, name = min(left, default=(self._out.now, self.me))
         if name == self.me or self._out.now - since < LEFT_RETENTION_US:
@@ -282,18 +284,18 @@ class Membership:
         self._unconfirmed_epochs[claim.name] = claim.epoch
         return False
 
-    def _may_replace(self, claim: Claim, old: Claim) -> bool:
+    def _may_replace_record(self, claim: Claim, old: Claim) -> bool:
         """Return whether a newer membership record may replace the stored record.
 
         A member that is alive or suspect can't be declared permanently lost, because the operator
         may have acted on the minority side of a network partition. A member also can't return to an
         older disk.
         """
-        if claim.forgotten:
+        if claim.is_forcibly_removed:
             return old.state > MemberState.SUSPECT
-        return claim.disk >= old.disk or not (claim.disk or old.forgotten)
+        return claim.disk >= old.disk or not (claim.disk or old.is_forcibly_removed)
 
-    def _on_claim_about_self(self, claim: Claim, source: NodeId) -> None:
+    def _on_update_about_self(self, claim: Claim, source: NodeId) -> None:
         own = self.own_claim
         if claim.epoch > own.epoch:
             if self._is_epoch_plausible(claim):
@@ -311,9 +313,9 @@ class Membership:
         if claim.disk > own.disk:
             self._halt_if_disk_outdated(claim)
             return
-        removed = claim.state is MemberState.REMOVED and claim.order > self._last_removal
+        removed = claim.state is MemberState.REMOVED and claim.precedence_key > self._last_removal
         if removed and own.state is MemberState.ALIVE:
-            self._last_removal = claim.order
+            self._last_removal = claim.precedence_key
             self.on_removed()
         if claim.epoch < own.epoch:
             if claim.state is not MemberState.LEFT:
@@ -322,7 +324,7 @@ class Membership:
             return
         if self.leaving:
             return
-        if claim.order > own.order:
+        if claim.precedence_key > own.precedence_key:
             raised = replace(own, incarnation=claim.incarnation + 1)
             self._out.emit(SuspicionRefuted(raised.incarnation, claim.state, claim.accuser))
             self._store_claim(raised)
@@ -341,7 +343,7 @@ class Membership:
         """
         if claim.epoch == self.own_claim.epoch and self.is_majority_alive():
             return
-        if claim.forgotten:
+        if claim.is_forcibly_removed:
             problem = f"was forgotten (by a command on {claim.accuser})"
             advice = "Start it with an empty data directory to join as a new node"
         else:
@@ -355,7 +357,7 @@ class Membership:
         self._out.halt(
             f"{self.me} {problem}: {OUT_OF_DATE} and could bring back deleted keys. {advice}",
             failed=True,
-            kind="forgotten" if claim.forgotten else "newer-disk",
+            kind="forgotten" if claim.is_forcibly_removed else "newer-disk",
         )
 
     def halt_for_outdated_disk(self, sender: NodeId) -> None:
@@ -370,19 +372,19 @@ class Membership:
             kind="older-copy",
         )
 
-    def _apply(self, claim: Claim, via: Via, source: NodeId) -> None:
+    def _apply_update(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
         old = self.claims.get(claim.name)
         if old is not None:
-            self.replaced.on_claim_replaced(claim, old)
+            self.replaced.on_member_updated(claim, old)
         self._store_claim(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
         if old is None or claim.epoch > old.epoch:
-            self.suspicions.clear_refusal(claim.name)
+            self.suspicions.clear_refused_connection(claim.name)
         if claim.state is MemberState.SUSPECT:
-            self.suspicions.open(claim)
+            self.suspicions.start_suspecting(claim)
         else:
-            self.suspicions.close(claim.name)
+            self.suspicions.stop_suspecting(claim.name)
         evict = ("evict", claim.name)
         if claim.state is MemberState.DEAD:
             self._out.set_timer(evict, self._out.now + self._config.evict_after_us)
@@ -390,7 +392,7 @@ class Membership:
             self._out.cancel_timer(evict)
         if old is None or old.on_ring != claim.on_ring:
             self.on_ring_changed()
-        if claim.forgotten:
+        if claim.is_forcibly_removed:
             self._trim_forgotten_members()
             self.on_forgotten()
         if claim.state is MemberState.ALIVE:
@@ -402,7 +404,7 @@ class Membership:
         """Limit the list of permanently lost members to `FORGOTTEN_MAX` entries, by discarding the
         oldest.
         """
-        lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.forgotten)
+        lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.is_forcibly_removed)
         for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
             self._remove_member(name)
 
@@ -428,31 +430,31 @@ class Membership:
             return
         if claim.state is MemberState.ALIVE:
             accused = replace(claim, state=MemberState.SUSPECT, accuser=self.me)
-            self._apply(accused, "probe", self.me)
+            self._apply_update(accused, "probe", self.me)
         elif claim.state is MemberState.SUSPECT:
             self._confirm_suspicion(replace(claim, accuser=self.me))
 
     def _confirm_suspicion(self, claim: Claim) -> None:
-        if self.suspicions.record_confirmation(claim):
+        if self.suspicions.try_add_confirmation(claim):
             self.rumours.add(claim)
 
-    def on_suspicion_timeout(self, name: NodeId, late_us: int) -> None:
+    def on_suspicion_timeout(self, name: NodeId, timer_lag_us: int) -> None:
         """Declare a suspected member dead, because its timeout has expired. If this node was itself
         paused, extend the timeout instead.
         """
         claim = self.claims.get(name)
         if claim is None or claim.state is not MemberState.SUSPECT:
             return
-        if late_us > self._config.stall_us:
+        if timer_lag_us > self._config.stall_us:
             self.suspicions.extend_deadline(name, 2 * self._config.probe_period_us)
             return
         dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
-        self._out.set_causes(self.suspicions.causing_fact_ids(name))
-        self._apply(dead, "timer", self.me)
+        self._out.swap_causes(self.suspicions.causing_fact_ids(name))
+        self._apply_update(dead, "timer", self.me)
 
     # --- departure ----------------------------------------------------------------------------
 
-    def evict(self, name: NodeId, late_us: int) -> None:
+    def on_eviction_timer(self, name: NodeId, late_us: int) -> None:
         """Remove a member from the hash ring after it has been dead for too long. This node does so
         only if it can see a majority of the members.
         """
@@ -465,21 +467,21 @@ class Membership:
             return
         if self.is_majority_alive():
             removed = replace(claim, state=MemberState.REMOVED, accuser=self.me)
-            self._apply(removed, "timer", self.me)
+            self._apply_update(removed, "timer", self.me)
         else:
             self._out.set_timer(("evict", name), self._out.now + SECOND)
 
     def is_majority_alive(self) -> bool:
         """Return whether a majority of the ring's members, including this node, is alive."""
         ring = self.ring_members()
-        return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
+        return 2 * sum(1 for member in ring if self.is_alive(member)) > len(ring)
 
     def reason_cannot_forget(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
         """Check whether a member may be declared permanently lost. Return None if so, and otherwise
         a reason code such as `alive`.
         """
         claim = self.claims.get(name)
-        if claim is None or claim.forgotten:
+        if claim is None or claim.is_forcibly_removed:
             return "unknown"
         if name == self.me:
             return "self"
@@ -496,7 +498,7 @@ class Membership:
                 return f"{name} is the node that received this request; use `leave` instead"
             case "alive":
                 return (
-                    f"{name} is {self.claims[name].state.word}; stop it first, or use `leave` "
+                    f"{name} is {self.claims[name].state.label}; stop it first, or use `leave` "
                     "instead"
                 )
             case None:
@@ -511,23 +513,28 @@ class Membership:
         forgotten_claim = replace(
             claim, state=MemberState.LEFT, accuser=self.me, draining=True, disk=claim.epoch + 1
         )
-        self._apply(forgotten_claim, "operator", self.me)
+        self._apply_update(forgotten_claim, "operator", self.me)
 
-    def drain(self, *, on: bool) -> None:
-        """Announce to the cluster that this node is handing its partitions to other nodes. If `on`
+    def set_draining(self, *, draining: bool) -> None:
+        """Announce to the cluster that this node is handing its partitions to other nodes. If `draining`
         is false, announce that it accepts partitions again.
         """
         own = self.own_claim
-        self._announce_own_claim(replace(own, incarnation=own.incarnation + 1, draining=on))
+        self._announce_own_claim(replace(own, incarnation=own.incarnation + 1, draining=draining))
         self.on_ring_changed()
 
-    def announce_addresses(self, gossip: Address, http_address: Address) -> None:
+    def announce_addresses(self, gossip_address: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
         own = self.own_claim
-        if (own.gossip, own.http_address) == (gossip, http_address) or self.leaving:
+        if (own.gossip, own.http_address) == (gossip_address, http_address) or self.leaving:
             return
         self._announce_own_claim(
-            replace(own, incarnation=own.incarnation + 1, gossip=gossip, http_address=http_address)
+            replace(
+                own,
+                incarnation=own.incarnation + 1,
+                gossip=gossip_address,
+                http_address=http_address,
+            )
         )
 
     def leave(self, *, drained: bool = False) -> None:
@@ -550,7 +557,7 @@ class Membership:
         """
         self._store_claim(replace(self.own_claim, disk=disk_epoch))
 
-    def restore(self, claims: tuple[Claim, ...]) -> None:
+    def restore_members(self, claims: tuple[Claim, ...]) -> None:
         """Load the members that were saved before a restart as the initial view.
 
         The saved states are unverified. Members that were alive or suspect are marked as alive and

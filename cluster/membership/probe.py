@@ -92,7 +92,7 @@ class Prober:
             self._in_round.discard(name)
             if self._members.is_alive_or_suspect(name):
                 return name
-        self._round = list(self._members.others(MemberState.SUSPECT))
+        self._round = list(self._members.peers(MemberState.SUSPECT))
         if not self._round:
             return None
         self._rng.shuffle(self._round)
@@ -100,7 +100,7 @@ class Prober:
         self._in_round = set(self._round)
         return first
 
-    def add_to_round(self, name: NodeId) -> None:
+    def add_to_probe_round(self, name: NodeId) -> None:
         """Insert a new member into the current probe round at a random position."""
         if name not in self._in_round:
             self._in_round.add(name)
@@ -125,7 +125,7 @@ class Prober:
         The time normally grows when this node is unhealthy. It doesn't grow if the target recently
         refused a connection.
         """
-        if self._members.suspicions.recently_refused(target):
+        if self._members.suspicions.recently_refused_connection(target):
             return self._config.probe_period_us
         return self._health.probe_period_us
 
@@ -162,7 +162,7 @@ class Prober:
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Ping a member on behalf of a node that can't reach it."""
         if len(self._proxy_pings) >= PROXY_PINGS_MAX:
-            self._end_proxy_ping(next(iter(self._proxy_pings)))
+            self._pop_proxy_ping(next(iter(self._proxy_pings)))
         self._number += 1
         number = self._number
         self._proxy_pings[number] = ProxyPing(sender, request.number, request.target)
@@ -171,13 +171,13 @@ class Prober:
             due = self._out.now + self._config.nack_after_us
             self._out.set_timer(("nack", str(number)), due)
 
-    def _end_proxy_ping(self, ping_id: int) -> ProxyPing | None:
+    def _pop_proxy_ping(self, ping_id: int) -> ProxyPing | None:
         proxied = self._proxy_pings.pop(ping_id, None)
         if proxied is not None:
             self._out.cancel_timer(("nack", str(ping_id)))
         return proxied
 
-    def proxy_ping_timed_out(self, ping_id: int) -> None:
+    def on_proxy_ping_timeout(self, ping_id: int) -> None:
         """Handle the timeout of a ping that was sent on behalf of another node, by sending that
         node a negative acknowledgement. If the target responds later, its response is still
         forwarded.
@@ -196,7 +196,7 @@ class Prober:
         another node, forward the response to that node instead.
         """
         self._members.record_commit_count(sender, ack.commits)
-        proxied = self._end_proxy_ping(ack.number)
+        proxied = self._pop_proxy_ping(ack.number)
         if proxied is not None:
             self._send_to_requester(proxied, Ack(proxied.number, ack.target))
             return
@@ -222,12 +222,12 @@ class Prober:
         if probe is not None and probe.target == nack.target:
             probe.nacked.add(sender)
 
-    def on_ping_timeout(self, ping_id: int, late_us: int) -> None:
+    def on_ping_timeout(self, ping_id: int, timer_lag_us: int) -> None:
         """Ask other members to ping a target that missed a direct ping (SWIM's ping-req)."""
         probe = self._probes.get(ping_id)
         if probe is None:
             return
-        if late_us > self._config.stall_us:
+        if timer_lag_us > self._config.stall_us:
             # This node was paused, so the response may be unread. Restart the probe, because its
             # final timer might not be late enough to detect the pause.
             self._remove_probe(probe)
@@ -235,14 +235,14 @@ class Prober:
             self.probe(probe.target)
             return
         claim = self._members.claims[probe.target]
-        helpers = [n for n in self._members.others(MemberState.ALIVE) if n != probe.target]
+        helpers = [n for n in self._members.peers(MemberState.ALIVE) if n != probe.target]
         count = min(self._config.indirect_probes, len(helpers))
         selected = tuple(self._rng.sample(helpers, count))
         probe.responses_expected = count if self._config.nacks else 0
         waited_us = self._out.now - probe.started
         missed = self._out.emit(ProbeMissed(probe.target, waited_us, selected), probe.cause)
         probe.cause = (missed.id,)
-        self._out.set_causes(probe.cause)
+        self._out.swap_causes(probe.cause)
         for helper in selected:
             self._out.send(
                 helper,
@@ -253,7 +253,7 @@ class Prober:
                 piggyback_bytes=PIGGYBACK_BYTES_MAX,
             )
 
-    def on_probe_timeout(self, ping_id: int, late_us: int) -> None:
+    def on_probe_timeout(self, ping_id: int, timer_lag_us: int) -> None:
         """Mark a member as suspect because its probe got no response. If this node was paused
         during the probe, repeat the probe instead.
         """
@@ -264,10 +264,10 @@ class Prober:
         claim = self._members.claims.get(probe.target)
         if claim is None or claim.epoch != probe.epoch:
             return
-        if late_us > self._config.stall_us:
+        if timer_lag_us > self._config.stall_us:
             self.probe(probe.target)
             return
-        self._out.set_causes(probe.cause)
+        self._out.swap_causes(probe.cause)
         self._update_local_health(probe)
         self._members.mark_suspect(probe.target)
 
@@ -285,14 +285,14 @@ class Prober:
 
     # --- gossip -------------------------------------------------------------------------------
 
-    def gossip(self) -> None:
+    def run_gossip_round(self) -> None:
         """Send the pending membership updates to random members, and schedule the next gossip
         round.
         """
         self._out.set_timer(("gossip",), self._out.now + self._config.gossip_period_us)
         if len(self._members.rumours) == 0:
             return
-        targets = self._members.others(MemberState.SUSPECT)
+        targets = self._members.peers(MemberState.SUSPECT)
         fanout = min(self._config.gossip_fanout, len(targets))
         for target in self._rng.sample(targets, fanout):
             if len(self._members.rumours) == 0:

@@ -43,14 +43,14 @@ def suspicion_timeout_us(
     config: MembershipConfig,
     evidence: SuspicionEvidence,
     confirmations: int,
-    others: int,
+    live_peer_count: int,
     cluster_size: int,
 ) -> int:
     """Return the time from the start of a suspicion until the suspect is declared dead, in
     microseconds.
 
     The formula is `max - (max - min) * log(C + 1) / log(K + 1)`, as in memberlist's suspicion.go. C
-    is `confirmations`. K is the configured number of confirmations, or `others` if fewer members could
+    is `confirmations`. K is the configured number of confirmations, or `live_peer_count` if fewer members could
     confirm. The result is multiplied by `max(1, log10(members))`.
     """
     scale = max(1.0, log10(max(1, cluster_size)))
@@ -59,7 +59,7 @@ def suspicion_timeout_us(
         if confirmations and config.crash_confirmed_us:
             timeout_us = min(timeout_us, config.crash_confirmed_us)
         return int(timeout_us * scale)
-    k = min(config.suspicion_confirmations, others)
+    k = min(config.suspicion_confirmations, live_peer_count)
     if k < 1 or config.suspicion == "fixed":
         return int(config.suspicion_min_us * scale)
     share = min(1.0, log(confirmations + 1) / log(k + 1))
@@ -91,13 +91,15 @@ class Suspicions:
         self.refused_at: dict[NodeId, int] = {}
         """Time at which each member last refused a connection."""
 
-    def open(self, claim: Claim) -> None:
+    def start_suspecting(self, claim: Claim) -> None:
         """Start suspecting a member of having failed, and set the timer for declaring it dead.
         `claim` gives the member and its incarnation.
         """
         now = self._out.now
         accusers = {claim.accuser} if claim.accuser else set[NodeId]()
-        evidence: SuspicionEvidence = "refused" if self.recently_refused(claim.name) else "silent"
+        evidence: SuspicionEvidence = (
+            "refused" if self.recently_refused_connection(claim.name) else "silent"
+        )
         suspicion = _Suspicion(now, accusers, evidence, 0)
         suspicion.deadline = now + self._timeout_us(suspicion)
         self._active[claim.name] = suspicion
@@ -121,12 +123,12 @@ class Suspicions:
         suspicion = self._active.get(name)
         return suspicion.cause if suspicion is not None else ()
 
-    def close(self, name: NodeId) -> None:
+    def stop_suspecting(self, name: NodeId) -> None:
         """End the suspicion of a member, if any, and cancel its timer."""
         if self._active.pop(name, None) is not None:
             self._out.cancel_timer(("suspect", name))
 
-    def record_confirmation(self, claim: Claim) -> bool:
+    def try_add_confirmation(self, claim: Claim) -> bool:
         """Record that another node suspects the same member. Return True if this confirmation is
         new and should be gossiped.
         """
@@ -160,7 +162,7 @@ class Suspicions:
             self._config,
             suspicion.evidence,
             max(0, len(suspicion.accusers) - 1),
-            len(self._roster.others(MemberState.ALIVE)),
+            len(self._roster.peers(MemberState.ALIVE)),
             len(self._roster.ring_members()),
         )
 
@@ -174,12 +176,12 @@ class Suspicions:
             suspicion.evidence = "refused"
             self._shorten_deadline(name, suspicion)
 
-    def recently_refused(self, name: NodeId) -> bool:
+    def recently_refused_connection(self, name: NodeId) -> bool:
         """Return whether a member recently refused a connection and has sent nothing since."""
         at = self.refused_at.get(name)
         return at is not None and self._out.now - at <= REFUSAL_VALID_US
 
-    def clear_refusal(self, name: NodeId) -> None:
+    def clear_refused_connection(self, name: NodeId) -> None:
         """Forget that a member refused a connection, because the member has since sent a packet or
         restarted.
         """

@@ -59,8 +59,8 @@ class CallReceipts:
         """Return the reply to an earlier attempt of a request, or None if it isn't available."""
         return None if request.write_id is None else self._replies.get(request.write_id.write)
 
-    def record(
-        self, request: RoomRequest, reply: bytes, now: int, *, changed: bool, durable: bool
+    def record_handled(
+        self, request: RoomRequest, reply: bytes, now: int, *, state_changed: bool, durable: bool
     ) -> None:
         """Record that the room has handled a request.
 
@@ -68,7 +68,7 @@ class CallReceipts:
         later change. If `durable` is true, that receipt must be persisted before the reply is sent.
         """
         write_id = request.write_id
-        if write_id is None or not (changed or write_id.age_us):
+        if write_id is None or not (state_changed or write_id.age_us):
             return
         self.receipts = add_receipt(self.receipts, request, now)
         self.must_save = self.must_save or (durable and write_id.age_us > 0)

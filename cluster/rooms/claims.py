@@ -42,7 +42,13 @@ from cluster.outbox import Outbox
 from cluster.rooms.behaviour import Behaviour, UnknownMessageError
 from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
 from cluster.rooms.json_room import JsonBehaviour
-from cluster.rooms.process import PendingCallbacks, QueuedMessage, RoomProcess, pop_expired
+from cluster.rooms.process import (
+    HasPendingWork,
+    PendingCallbacks,
+    QueuedMessage,
+    RoomProcess,
+    pop_expired,
+)
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
 from cluster.rooms.registry import decode_checkpoints
@@ -149,29 +155,29 @@ class RoomClaims:
 
     # --- starting claims ------------------------------------------------------------------------
 
-    def start(
+    def acquire(
         self,
-        name: str,
+        room: str,
         reason: StartReason,
         *,
         messages: tuple[QueuedMessage, ...] = (),
         received: ReceivedRoom | None = None,
         inherited_state: Any = None,
-        token_floor: int = 0,
+        highest_token: int = 0,
     ) -> None:
         """Start acquiring ownership of a room for this node. If an attempt is already in progress,
         add the arguments to that attempt.
         """
-        claim = self.open.get(name)
+        claim = self.open.get(room)
         if claim is None:
-            claim = self.open[name] = RoomClaim(name, reason, self._out.now)
+            claim = self.open[room] = RoomClaim(room, reason, self._out.now)
             claim.skip_read = received is not None and not received.handoff.again
         if inherited_state is not None:
             claim.inherited_state = inherited_state
-        claim.token_floor = max(claim.token_floor, token_floor)
+        claim.token_floor = max(claim.token_floor, highest_token)
         for message in messages:
             if len(claim.queue) >= self._config.mailbox_max:
-                self._runner.reject_mailbox_full(message.caller, name)
+                self._runner.reject_mailbox_full(message.caller, room)
             else:
                 claim.queue.append(message)
         if received is not None and all(
@@ -279,7 +285,7 @@ class RoomClaims:
         process = self._runner.running.get(claim.name)
         if self._needs_handoff_from_owner(claim, highest, process):
             self._request_handoff(claim, highest)
-        elif not (records or claim.handoffs or process) and not self._is_absence_conclusive(
+        elif not (records or claim.handoffs or process) and not self._proves_room_missing(
             claim, response
         ):
             reason = (
@@ -290,20 +296,20 @@ class RoomClaims:
         else:
             self._merge_and_take_ownership(claim, response.versions)
 
-    def _discard_closed_handoffs(self, claim: RoomClaim, deleted: Context) -> None:
+    def _discard_closed_handoffs(self, claim: RoomClaim, delete_context: Context) -> None:
         """Discard the received handoffs of a room that has since been closed.
 
-        `deleted` is the causal context of the delete that closed the room. A handoff is discarded
+        `delete_context` is the causal context of the delete that closed the room. A handoff is discarded
         if that context covers all of its versions.
         """
         for received in list(claim.handoffs):
             handoff = received.handoff
-            if handoff.context and join_contexts(deleted, handoff.context) == deleted:
+            if handoff.context and join_contexts(delete_context, handoff.context) == delete_context:
                 claim.handoffs.remove(received)
                 ack = RoomHandoffAck(claim.name, handoff.token, NO_TOKEN)
                 self._members.send(received.sender, ack)
 
-    def _is_absence_conclusive(self, claim: RoomClaim, response: ReadResponse) -> bool:
+    def _proves_room_missing(self, claim: RoomClaim, response: ReadResponse) -> bool:
         """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
         room's key and found no record.
 
@@ -313,43 +319,43 @@ class RoomClaims:
         """
         if any(message.request.act == "open" for message in claim.queue):
             return True
-        config, owners = self._out.config, self._runner.homes.owner_count(claim.name)
+        config, owners = self._out.config, self._runner.homes.replica_count(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
     def _needs_handoff_from_owner(
-        self, claim: RoomClaim, highest: Token, process: RoomProcess | None
+        self, claim: RoomClaim, owner_token: Token, process: RoomProcess | None
     ) -> bool:
-        if highest.node in ("", self._out.name) or highest == claim.stopped_token:
+        if owner_token.node in ("", self._out.name) or owner_token == claim.stopped_token:
             return False
-        if process is not None and highest <= process.token:
+        if process is not None and owner_token <= process.token:
             return False
-        handed_off = any(h.handoff.token == highest for h in claim.handoffs)
-        if handed_off or not self._runner.homes.might_be_running(highest):
+        handed_off = any(h.handoff.token == owner_token for h in claim.handoffs)
+        if handed_off or not self._runner.homes.holder_may_be_running(owner_token):
             return False
         # If the holder is unreachable, claim the room anyway after `bring_us`. The fencing token
         # makes a second process harmless, and an unavailable room is worse.
         claim.recalled_at = claim.recalled_at or self._out.now
         return self._out.now - claim.recalled_at < self._config.bring_us
 
-    def _request_handoff(self, claim: RoomClaim, highest: Token) -> None:
+    def _request_handoff(self, claim: RoomClaim, owner_token: Token) -> None:
         claim.step = "bringing"
         claim.due = self._out.now + self._config.move_timeout_us
-        self._members.send(NodeId(highest.node), RoomRecall(claim.name, highest))
+        self._members.send(NodeId(owner_token.node), RoomRecall(claim.name, owner_token))
 
-    def on_room_gone(self, name: str, token: Token) -> None:
+    def on_previous_owner_stopped(self, room: str, owner_token: Token) -> None:
         """Handle a reply in which a room's previous owner reports that it no longer runs the room.
-        `token` is that owner's fencing token.
+        `owner_token` is that owner's fencing token.
         """
-        claim = self.open.get(name)
+        claim = self.open.get(room)
         if claim is not None and claim.step == "bringing":
-            claim.stopped_token = token
+            claim.stopped_token = owner_token
             self._read_room_record(claim)
 
     def on_handoff(self, received: ReceivedRoom) -> None:
         """Handle a room handoff from another node, whether or not this node requested it."""
         name = received.handoff.room
         claim = self.open.get(name)
-        self.start(name, "moved", received=received)
+        self.acquire(name, "moved", received=received)
         if claim is not None and claim.step == "bringing":
             self._read_room_record(claim)
 
@@ -363,11 +369,11 @@ class RoomClaims:
         claim.receipts = versions.receipts
         process = self._runner.running.get(claim.name)
         if process is not None:
-            self._merge_into_running(claim, process, records, versions.context)
+            self._merge_into_running_room(claim, process, records, versions.context)
             return
         if not claim.handoffs and all(record.failed for record in records):
             self._ack_duplicate_requests(claim)
-        newest = self._find_defining_checkpoint(claim, records, versions.context)
+        newest = self._newest_checkpoint_or_reject(claim, records, versions.context)
         if newest is None:
             return
         behaviour = BEHAVIOURS.get(newest.behaviour)
@@ -381,7 +387,7 @@ class RoomClaims:
         context = versions.context
         for received in claim.handoffs:
             context = join_contexts(context, received.handoff.context)
-        token = self._next_token(claim.name, max(superseded, Token(claim.token_floor)))
+        token = self._next_fencing_token(claim.name, max(superseded, Token(claim.token_floor)))
         merged = tuple(claim.handoffs)
         receipts = self._initial_receipts(claim)
         claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, merged, receipts)
@@ -418,7 +424,7 @@ class RoomClaims:
         opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
         return receipts if opener is None else add_receipt(receipts, opener, self._out.now)
 
-    def _find_defining_checkpoint(
+    def _newest_checkpoint_or_reject(
         self, claim: RoomClaim, records: list[Checkpoint], context: Context
     ) -> Checkpoint | None:
         """Return the stored record that determines the room's kind and its durability setting.
@@ -471,11 +477,11 @@ class RoomClaims:
             delete = DeleteRequest(room_key(claim.name), context, receipts=receipts)
             self._runner.submit_to_store(delete, on_deleted)
 
-    def _next_token(self, name: str, superseded: Token) -> Token:
-        number = max(superseded.number, self._token_numbers.get(name, 0)) + 1
+    def _next_fencing_token(self, room: str, superseded: Token) -> Token:
+        number = max(superseded.number, self._token_numbers.get(room, 0)) + 1
         if len(self._token_numbers) > 2 * self._config.rooms_max:
             self._token_numbers.clear()  # The numbers that were written remain in the records.
-        self._token_numbers[name] = number
+        self._token_numbers[room] = number
         return Token(number, self._out.name, self._out.epoch)
 
     def _initial_state(
@@ -488,7 +494,7 @@ class RoomClaims:
         if claim.inherited_state is not None:
             states.append(claim.inherited_state)
         if not states:
-            callback_context = CallbackContext(self._out.now, claim.name, claimed.token.actor)
+            callback_context = CallbackContext(self._out.now, claim.name, claimed.token.writer_id)
             return behaviour.init(claimed.newest.argument, callback_context).state
         return reduce(behaviour.merge, states)
 
@@ -510,14 +516,16 @@ class RoomClaims:
             return
         on_result = partial(self._on_initial_state_ready, claim, claim.number, claimed)
         if states:
-            self.user_rooms.merge(behaviour, claim.name, states, on_result)
+            self.user_rooms.submit_merge_job(behaviour, claim.name, states, on_result)
         else:
-            context = CallbackContext(self._out.now, claim.name, claimed.token.actor)
+            context = CallbackContext(self._out.now, claim.name, claimed.token.writer_id)
             record = claimed.newest
-            self.user_rooms.initialize(behaviour, record.keep, context, record.argument, on_result)
-        self._wait_for_job(claim)
+            self.user_rooms.submit_init_job(
+                behaviour, record.keep, context, record.argument, on_result
+            )
+        self._release_slot_during_job(claim)
 
-    def _wait_for_job(self, claim: RoomClaim) -> None:
+    def _release_slot_during_job(self, claim: RoomClaim) -> None:
         """Let other rooms start while this room waits for its user-defined code to run. The room
         stops counting toward the limit on concurrent starts, so a slow worker doesn't delay
         built-in rooms.
@@ -545,13 +553,13 @@ class RoomClaims:
             record = replace(claimed.newest, failed=True, reason=reason)
             self.user_rooms.quarantine(claim.name, record, claimed.context)
 
-    def _merge_user_states(
+    def _try_merge_user_states(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
     ) -> bool:
         """Merge the states from other instances of a user-defined room into the instance on this
         node.
 
-        Return False if a merge job must run first. `_merge_into_running` is then called again, and
+        Return False if a merge job must run first. `_merge_into_running_room` is then called again, and
         uses the job's result unless one of the states has changed in the meantime.
         """
         assert process.pending is not None
@@ -573,12 +581,12 @@ class RoomClaims:
                 self._retry_with_backoff(claim, result.detail)
                 return
             claim.merged = states, result.state
-            self._merge_into_running(claim, process, records, context)
+            self._merge_into_running_room(claim, process, records, context)
 
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
-        self.user_rooms.merge(process.pending.behaviour, claim.name, states, on_result)
-        self._wait_for_job(claim)
+        self.user_rooms.submit_merge_job(process.pending.behaviour, claim.name, states, on_result)
+        self._release_slot_during_job(claim)
         return False
 
     def _write_ownership_record(self, claim: RoomClaim, claimed: ClaimedRoom) -> None:
@@ -611,7 +619,7 @@ class RoomClaims:
         out, now = self._out, self._out.now
         process = RoomProcess(
             name=claim.name,
-            partition=self._runner.homes.partition(claim.name),
+            partition=self._runner.homes.partition_of_room(claim.name),
             behaviour=claimed.behaviour,
             keep=claimed.newest.keep,
             argument=claimed.newest.argument,
@@ -628,7 +636,7 @@ class RoomClaims:
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
         process.handoff_token = max([h.handoff.token for h in claimed.handoffs], default=NO_TOKEN)
-        self._runner.update_context(process, response)
+        self._runner.update_causal_context(process, response)
         del self.open[claim.name]
         self._active.discard(claim.name)
         self._runner.running[claim.name] = process
@@ -637,14 +645,16 @@ class RoomClaims:
         # The previous node seemed dead when the claim began, but it has since handed off the room.
         reason = "moved" if claim.reason == "died" and claimed.handoffs else claim.reason
         out.emit(RoomStarted(claim.name, kind, claimed.token, reason, size_bytes, duration_us))
-        self._runner.start_serving(process, created=claim.reason == "opened", revived=claim.revived)
+        self._runner.start_serving(process, is_new=claim.reason == "opened", reopened=claim.revived)
         for late in claim.handoffs[len(claimed.handoffs) :]:
-            self.start(claim.name, "moved", received=late)  # This handoff arrived during the write.
+            self.acquire(
+                claim.name, "moved", received=late
+            )  # This handoff arrived during the write.
         if process.reread:
             self._runner.on_conflict(process)
         self._start_queued_attempts()
 
-    def _merge_into_running(
+    def _merge_into_running_room(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
     ) -> None:
         """Merge the states of a room's other instances into the instance that runs on this node. If
@@ -654,7 +664,7 @@ class RoomClaims:
             self._retry_with_backoff(claim)
             return
         is_built_in = process.pending is None
-        if not is_built_in and not self._merge_user_states(claim, process, records, context):
+        if not is_built_in and not self._try_merge_user_states(claim, process, records, context):
             return
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
@@ -686,19 +696,19 @@ class RoomClaims:
             loser = max([highest, *handoff_tokens])
             process.previous_token = max(loser, process.token)
             floor = Token(max(process.previous_token.number, process.token_floor))
-            process.token = self._next_token(process.name, floor)
+            process.token = self._next_fencing_token(process.name, floor)
             process.stored = False
             if loser.number:
                 self._out.emit(NameWon(process.name, process.token, loser))
             process.handoff_token = max(handoff_tokens, default=process.handoff_token)
             process.handoffs += [(h.sender, h.handoff.token, True) for h in claim.handoffs]
-        self._runner.set_timers(process)
+        self._runner.restore_timers(process)
         self._runner.resume(process)
         self._start_queued_attempts()
 
     # --- periodic work --------------------------------------------------------------------------
 
-    def tick(self) -> bool:
+    def tick(self) -> HasPendingWork:
         """Do the periodic work for rooms that this node is trying to acquire. Queued messages that
         have waited too long are rejected, and attempts that are due are resumed. Return whether any
         attempt is still in progress.

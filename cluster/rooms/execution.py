@@ -14,7 +14,7 @@ from cluster.config import RoomsConfig
 from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, TookTooLongError, error_message
 from cluster.undecodable import UNDECODABLE
-from cluster.values.room_jobs import JobFailure, JobResult, RoomJob, decode_result, failed
+from cluster.values.room_jobs import JobFailure, JobResult, RoomJob, decode_result, failed_result
 
 EVENTS_MAX: Final = RoomsConfig().mailbox_max
 """Maximum number of events that one callback can publish. If it publishes more, the oldest are
@@ -29,25 +29,25 @@ class WorkerBehaviour(JsonBehaviour):
     The node itself uses `checkpoint` and `restored`, and submits every other callback as a job.
     """
 
-    def __init__(self, name: str, digest: str) -> None:
+    def __init__(self, room_kind: str, source_digest: str) -> None:
         placeholder = JsonRoom()
-        placeholder.name = name
+        placeholder.name = room_kind
         super().__init__(placeholder)
-        self.digest = digest
+        self.digest = source_digest
         """Digest of the rooms file that defines the kind."""
 
 
-def run_job_encoded(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
+def run_job_and_encode_result(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
     """Run a job, and return its encoded `JobResult`. This function does not raise."""
     try:
         return _encode(_run_job(behaviour, job))
     except UnknownMessageError as error:
-        return _encode(failed("rejected", error_message(error)))
+        return _encode(failed_result("rejected", error_message(error)))
     except CrashError as error:
-        return _encode(failed(_classify_failure(error.__cause__), error_message(error)))
+        return _encode(failed_result(_classify_failure(error.__cause__), error_message(error)))
     except BaseException as error:
         detail = f"{type(error).__name__}: {error_message(error)}"
-        return _encode(failed(_classify_failure(error), detail))
+        return _encode(failed_result(_classify_failure(error), detail))
 
 
 def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
@@ -55,14 +55,14 @@ def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
     to the same limits as a worker's result.
     """
     try:
-        return decode_result(run_job_encoded(behaviour, job))
+        return decode_result(run_job_and_encode_result(behaviour, job))
     except UNDECODABLE as error:
         return undecodable_job_result(error)
 
 
 def undecodable_job_result(error: Exception) -> JobResult:
     """Return a failed job result that reports that a room callback's output couldn't be decoded."""
-    return failed("fatal", f"the callback's result is invalid: {error}")
+    return failed_result("fatal", f"the callback's result is invalid: {error}")
 
 
 def _classify_failure(cause: BaseException | None) -> JobFailure:
@@ -76,7 +76,7 @@ def _run_job(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
     changed = job.callback in ("merge", "default-merge") or (result.state,) != job.states
     if changed and len(result.state) > job.state_bytes_max:
         size = f"{len(result.state)} of {job.state_bytes_max} bytes"
-        return failed("too-large", f"the room's state would be {size}")
+        return failed_result("too-large", f"the room's state would be {size}")
     return JobResult(
         state=result.state if changed else None,
         reply=result.reply,

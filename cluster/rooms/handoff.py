@@ -22,7 +22,7 @@ from cluster.facts import NameLost, RoomMoveBegan, RoomMoved, RoomMoveFailed
 from cluster.membership.membership import Membership
 from cluster.messages import Refusal, RoomHandoff, RoomHandoffAck, RoomResponse
 from cluster.outbox import Outbox
-from cluster.rooms.process import RoomProcess
+from cluster.rooms.process import HasPendingWork, RoomProcess
 from cluster.rooms.runner import RoomRunner
 from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN
@@ -52,7 +52,7 @@ class Handoffs:
         if process.name not in self._moving:
             self._queued.setdefault(process.name)
 
-    def find_rooms_to_move(self) -> None:
+    def queue_misplaced_rooms(self) -> None:
         """Recompute which rooms must move to another node. Call this method whenever the assignment
         of rooms to nodes may have changed.
         """
@@ -77,7 +77,7 @@ class Handoffs:
             process.to = destination
             self._send_state(process)
 
-    def start_queued(self) -> bool:
+    def start_queued(self) -> HasPendingWork:
         """Start as many handoffs as the limits allow. Return whether any handoff is in progress or
         queued.
         """
@@ -100,10 +100,10 @@ class Handoffs:
             ):
                 del self._queued[name]
                 self._budget -= 1
-                self._begin(process, NodeId(home or ""))
+                self._begin_handoff(process, NodeId(home or ""))
         return bool(self._queued or self._moving)
 
-    def _begin(self, process: RoomProcess, to: NodeId) -> None:
+    def _begin_handoff(self, process: RoomProcess, to: NodeId) -> None:
         process.status, process.to, process.since = "moving", to, self._out.now
         process.handoff_at = 0
         self._moving[process.name] = process
@@ -125,9 +125,9 @@ class Handoffs:
         again = process.handoff_at > 0
         process.handoff_at = self._out.now
         process.size = len(blob)
-        self.send(process, is_retry=again)
+        self.send_handoff(process, is_retry=again)
 
-    def send(self, process: RoomProcess, *, is_retry: bool) -> None:
+    def send_handoff(self, process: RoomProcess, *, is_retry: bool) -> None:
         handoff = RoomHandoff(
             process.name,
             process.behaviour.name,
@@ -155,7 +155,7 @@ class Handoffs:
             return
         del self._moving[process.name]
         if body.by == NO_TOKEN:
-            self._runner.remove(process, "closed", f"after it moved to {sender}")
+            self._runner.stop_room(process, "closed", f"after it moved to {sender}")
             self._redirect_queued_requests(process, sender)
             self.start_queued()
             return
@@ -171,7 +171,7 @@ class Handoffs:
             out.emit(NameLost(process.name, process.token, sender))
         out.emit(RoomMoved(process.name, process.token, sender, process.size, downtime_us, queued))
         detail = f"{sender} runs a duplicate" if body.merged_duplicate else f"to {sender}"
-        self._runner.remove(process, "lost" if body.merged_duplicate else "moved", detail)
+        self._runner.stop_room(process, "lost" if body.merged_duplicate else "moved", detail)
         self._redirect_queued_requests(process, sender)
         self.start_queued()
 
@@ -187,12 +187,12 @@ class Handoffs:
         process.status = "starting"
         self.on_lost(process)  # A resent handoff that is in flight might still be accepted.
 
-    def forget(self, process: RoomProcess) -> None:
+    def cancel_handoff(self, process: RoomProcess) -> None:
         """Cancel the handoff of a process that has exited for another reason."""
         self._moving.pop(process.name, None)
         self._queued.pop(process.name, None)
 
-    def tick(self) -> bool:
+    def tick(self) -> HasPendingWork:
         """Resend unacknowledged handoffs and start queued ones. Return whether any handoff is in
         progress or queued.
         """

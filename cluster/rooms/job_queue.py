@@ -70,7 +70,7 @@ class JobQueue:
     def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
         self.worker_error = report.error
         if report.result is not None:
-            self._finish(report.result)
+            self._finish_running_job(report.result)
         if report.ready:
             self._idle_worker = request_id
         else:
@@ -81,14 +81,14 @@ class JobQueue:
         """Run the current job in this process."""
         if self._running is not None:
             pending, job = self._running
-            self._finish(execute_in_process(pending.behaviour, job))
+            self._finish_running_job(execute_in_process(pending.behaviour, job))
         self._dispatch_next_job()
 
-    def _finish(self, result: JobResult) -> None:
+    def _finish_running_job(self, result: JobResult) -> None:
         if self._running is None:
             return
         pending, job = self._running
-        if result.stalled:
+        if result.is_timeout_or_fatal:
             self._yield_until[job.kind] = self._out.now + YIELD_US
         pending.on_result(job, result)
         self._running = None

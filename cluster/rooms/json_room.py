@@ -128,10 +128,10 @@ class JsonRoom:
         The states might have diverged, or one might be an older version of the other. The merge
         must be commutative, associative and idempotent.
         """
-        return join(a, b)
+        return merge_json(a, b)
 
 
-def join(a: Any, b: Any) -> Any:
+def merge_json(a: Any, b: Any) -> Any:
     """Merge two JSON values. Two objects are merged key by key. For any other pair, the greater
     value wins. The result is the least upper bound of the values.
     """
@@ -176,7 +176,7 @@ class TookTooLongError(BaseException):
     """
 
 
-Run = Callable[[Callable[[], Any]], Any]
+CallbackRunner = Callable[[Callable[[], Any]], Any]
 """A function that calls its argument, and can interrupt that call with `TookTooLongError`."""
 
 
@@ -185,23 +185,25 @@ class JsonBehaviour:
 
     def __init__(
         self,
-        kind: JsonRoom,
-        run: Run = lambda method: method(),
-        report: Callable[[str], object] = lambda _: None,
+        room_definition: JsonRoom,
+        run: CallbackRunner = lambda method: method(),
+        log_crash: Callable[[str], object] = lambda _: None,
     ) -> None:
         """Wrap a `JsonRoom`. Raise ValueError if its name is invalid.
 
-        `report` is called with a message for each crash, because a crash in a reminder has no
+        `log_crash` is called with a message for each crash, because a crash in a reminder has no
         caller to notify.
         """
-        self._kind = kind
+        self._kind = room_definition
         self._run = run
-        self._report = report
-        self.name = kind.name
-        if not isinstance(kind.name, str) or not re.match(BEHAVIOUR_NAME_PATTERN, kind.name):
+        self._report = log_crash
+        self.name = room_definition.name
+        if not isinstance(room_definition.name, str) or not re.match(
+            BEHAVIOUR_NAME_PATTERN, room_definition.name
+        ):
             requirement = "1 to 32 lowercase letters, digits, hyphens or underscores"
             raise ValueError(
-                f"{type(kind).__name__} has an invalid name: expected {requirement}, but got {kind.name!r}"
+                f"{type(room_definition).__name__} has an invalid name: expected {requirement}, but got {room_definition.name!r}"
             )
 
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
@@ -243,7 +245,7 @@ class JsonBehaviour:
 
     def merge_without_user_code(self, a: bytes, b: bytes) -> bytes:
         """Merge two states without running any of the user's code."""
-        return _encode(join(_decode(a), _decode(b)))
+        return _encode(merge_json(_decode(a), _decode(b)))
 
     def checkpoint(self, state: bytes) -> bytes:
         return state
@@ -314,30 +316,30 @@ def _encode_state(value: object) -> bytes:
     return _encode_json(value, "state")
 
 
-def _encode_json(value: object, path: str) -> bytes:
+def _encode_json(value: object, error_label: str) -> bytes:
     try:
         return _encode(value)
     except TypeError:
-        _check_json_value(value, path)
+        _check_json_value(value, error_label)
         raise
 
 
-def _check_json_value(value: Any, path: str) -> None:
+def _check_json_value(value: Any, error_label: str) -> None:
     """Raise TypeError for a value that wouldn't survive a JSON round trip, such as a set or
     infinity. Tuples are allowed.
     """
     if isinstance(value, dict):
         for key, item in value.items():
             if not isinstance(key, str):
-                raise TypeError(f"JSON keys must be strings, but {path} has the key {key!r}")
-            _check_json_value(item, f"{path}[{key!r}]")
+                raise TypeError(f"JSON keys must be strings, but {error_label} has the key {key!r}")
+            _check_json_value(item, f"{error_label}[{key!r}]")
     elif isinstance(value, list | tuple):  # pyrefly: ignore
         for index, item in enumerate(value):
-            _check_json_value(item, f"{path}[{index}]")
+            _check_json_value(item, f"{error_label}[{index}]")
     elif isinstance(value, float) and not isfinite(value):
-        raise TypeError(f"{path} is {value}, which JSON cannot represent")
+        raise TypeError(f"{error_label} is {value}, which JSON cannot represent")
     elif value is not None and not isinstance(value, str | int | float):
-        raise TypeError(f"{path} is a {type(value).__name__}, which JSON cannot represent")
+        raise TypeError(f"{error_label} is a {type(value).__name__}, which JSON cannot represent")
 
 
 def _decode_message(text: bytes) -> Any:

@@ -18,7 +18,7 @@ from cluster.values.rooms import (
     NO_TOKEN,
     CallbackContext,
     Checkpoint,
-    Keep,
+    Durability,
     Token,
 )
 from cluster.values.snapshot import RoomRow
@@ -73,7 +73,7 @@ class RoomProcess(Struct):
     name: str
     partition: int
     behaviour: Behaviour[Any]
-    keep: Keep
+    keep: Durability
     argument: bytes
     token: Token
     state: Any
@@ -150,11 +150,11 @@ class RoomProcess(Struct):
         return request.act in ("call", "cast") and self.calls.cached_reply(request) is None
 
     @property
-    def load(self) -> int:
+    def backlog_size(self) -> int:
         return len(self.queue) + len(self.waiting) + len(self.in_flight)
 
     def callback_context(self, now: int) -> CallbackContext:
-        return CallbackContext(now, self.name, self.token.actor)
+        return CallbackContext(now, self.name, self.token.writer_id)
 
     def handle_message(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
         """Pass one message to the behaviour and return the result. The caller treats any exception
@@ -167,15 +167,17 @@ class RoomProcess(Struct):
     def serialize_state(self) -> bytes:
         return self.behaviour.checkpoint(self.state)
 
-    def make_checkpoint(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
-        state = blob if self.keep == "checkpoint" else None
+    def make_checkpoint(
+        self, encoded_state: bytes, *, failed: bool = False, reason: str = ""
+    ) -> Checkpoint:
+        state = encoded_state if self.keep == "checkpoint" else None
         name = self.behaviour.name
         return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
 
-    def merge_state(self, blob: bytes) -> None:
+    def merge_state(self, encoded_state: bytes) -> None:
         """Merge the serialized state of another process of the same room into this process's state."""
         try:
-            other = self.behaviour.restored(blob)
+            other = self.behaviour.restored(encoded_state)
         except ValueError:
             return  # The bytes aren't a valid state for this behaviour.
         merged = self.behaviour.merge(self.state, other)
@@ -189,7 +191,7 @@ class RoomProcess(Struct):
             self.token,
             self.status,
             self.size,
-            self.load,
+            self.backlog_size,
             self.since,
             self.to,
             self.keep,

@@ -38,7 +38,7 @@ class FailureCounts:
         oldest = now - self._config.restarts_window_us
         recent = [at for at in failures.recent if at >= oldest]
         failures.recent = [*recent, now][-self._config.quarantine_crashes :]
-        if result.stalled:
+        if result.is_timeout_or_fatal:
             failures.stalls += 1
             failures.last_stall_at = now
 

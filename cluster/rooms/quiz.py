@@ -32,7 +32,7 @@ from cluster.rooms.quiz_state import (
     with_question,
 )
 from cluster.undecodable import UNDECODABLE
-from cluster.values.rooms import CallbackContext, Keep
+from cluster.values.rooms import CallbackContext, Durability
 
 PLAYERS_MAX: Final = 2_000
 """Maximum number of players per room. The whole state is written for each answer. With 16-character
@@ -169,7 +169,7 @@ class QuizBehaviour:
             case JoinQuiz(player):
                 return _handle_join(state, player)
             case AskQuestion() as ask:
-                return _handle_ask(state, ask, moment)
+                return _handle_new_question(state, ask, moment)
             case AnswerQuestion() as answer:
                 return _handle_answer(state, answer, moment)
             case ShowScores():
@@ -203,11 +203,11 @@ class QuizBehaviour:
         return decode_quiz(blob)
 
 
-def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, description: str) -> T:
+def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, error_label: str) -> T:
     try:
         return decoder.decode(message)
     except UNDECODABLE as error:
-        raise UnknownMessageError(f"invalid {description}: {error}") from error
+        raise UnknownMessageError(f"invalid {error_label}: {error}") from error
 
 
 def _decode_call(
@@ -229,7 +229,7 @@ def _question_deadline_timer(question: QuizQuestion | None, context: CallbackCon
     return RoomTimer(CLOSE, max(question.closes_at - context.now, 0))
 
 
-def _is_full_for_player(state: Quiz, player: str) -> bool:
+def _exceeds_player_limit(state: Quiz, player: str) -> bool:
     return player not in state.players and len(state.players) >= PLAYERS_MAX
 
 
@@ -239,13 +239,15 @@ def _quiz_full_reply(state: Quiz) -> CallbackResult[Quiz]:
 
 
 def _handle_join(state: Quiz, player: str) -> CallbackResult[Quiz]:
-    if _is_full_for_player(state, player):
+    if _exceeds_player_limit(state, player):
         return _quiz_full_reply(state)
     after = state if player in state.players else with_player(state, player)
     return CallbackResult(after, _encode({"players": len(after.players)}))
 
 
-def _handle_ask(state: Quiz, ask: AskQuestion, context: CallbackContext) -> CallbackResult[Quiz]:
+def _handle_new_question(
+    state: Quiz, ask: AskQuestion, context: CallbackContext
+) -> CallbackResult[Quiz]:
     if ask.right >= len(ask.choices):
         raise UnknownMessageError(
             f"the correct choice {ask.right} is out of range: there are {len(ask.choices)} "
@@ -278,7 +280,9 @@ def _handle_answer(
     player = answer.player
     previous = state.answered.get(answer.question, {}).get(player)
     if previous is not None:
-        return CallbackResult(state, _answer_reply(previous, state.score(player), is_repeat=True))
+        return CallbackResult(
+            state, _encode_answer_reply(previous, state.score(player), is_repeat=True)
+        )
     question = state.question
     if question is None or question.closed or question.number != answer.question:
         return CallbackResult(state, _encode({"late": True}))
@@ -287,17 +291,19 @@ def _handle_answer(
             f"question {question.number} has no choice {answer.choice}: there are "
             f"{len(question.choices)} choices, numbered from 0"
         )
-    if _is_full_for_player(state, player):
+    if _exceeds_player_limit(state, player):
         return _quiz_full_reply(state)
     right = answer.choice == question.right
     after = with_answer(state, context.actor, player, question, right)
-    event = {"answered": {"player": player, "answers": after.answers()}}
+    event = {"answered": {"player": player, "answers": after.answer_count()}}
     return CallbackResult(
-        after, _answer_reply(right, after.score(player), is_repeat=False), publish=(_encode(event),)
+        after,
+        _encode_answer_reply(right, after.score(player), is_repeat=False),
+        publish=(_encode(event),),
     )
 
 
-def _answer_reply(correct: bool, score: int, *, is_repeat: bool) -> bytes:
+def _encode_answer_reply(correct: bool, score: int, *, is_repeat: bool) -> bytes:
     return _encode({"right": correct, "score": score, "again": is_repeat})
 
 
@@ -308,10 +314,10 @@ def _question_view(question: QuizQuestion) -> _QuestionView:
 def _scoreboard(state: Quiz) -> dict[str, object]:
     return {
         "scores": state.scores(),
-        "answers": state.answers(),
+        "answers": state.answer_count(),
         "right": state.correct_answer_count(),
         "players": len(state.players),
-        "cheers": state.cheers(),
+        "cheers": state.cheer_count(),
         "question": None if state.question is None else _question_view(state.question),
     }
 
@@ -339,19 +345,19 @@ _answer_reply_decoder: Final = msgspec.json.Decoder(_AnswerReply)
 _scores_decoder: Final = msgspec.json.Decoder(_ScoresReply)
 
 
-def short_quiz(room: str, durability: Keep) -> tuple[RoomRequest, ...]:
+def sample_quiz_requests(room: str, durability: Durability) -> tuple[RoomRequest, ...]:
     """Return the requests for a short sample quiz. They open a quiz room, ask one question and
     submit an answer for each player. `durability` is the room's durability setting.
     """
-    calls = (ASK, *(encode_answer(player) for player in range(1, PLAYERS + 1)))
+    calls = (ASK, *(encode_sample_answer(player) for player in range(1, PLAYERS + 1)))
     return (
         RoomRequest(room, "open", b"{}", keep=durability, again=True),
         *(RoomRequest(room, "call", call, again=True) for call in calls),
     )
 
 
-def encode_answer(player: int) -> bytes:
-    return b'{"answer": {"player": "player %d", "question": %d, "choice": 0}}' % (player, NUMBER)
+def encode_sample_answer(player_id: int) -> bytes:
+    return b'{"answer": {"player": "player %d", "question": %d, "choice": 0}}' % (player_id, NUMBER)
 
 
 def is_answer_counted(reply: bytes) -> bool:
@@ -379,7 +385,7 @@ All nodes of a cluster need the same kinds, because a room can move to any node.
 """
 
 
-def unknown_room_kind_message(node: str, name: str) -> str:
+def unknown_room_kind_message(node: str, kind: str) -> str:
     """Return the error message for a kind of room that the node doesn't know."""
     advice = "start all nodes with the same --rooms FILE"
-    return f"{node} has no room kind {name!r} (available: {', '.join(BEHAVIOURS)}); {advice}"
+    return f"{node} has no room kind {kind!r} (available: {', '.join(BEHAVIOURS)}); {advice}"

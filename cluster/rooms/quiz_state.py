@@ -85,13 +85,13 @@ class Quiz(Struct, frozen=True):
             total.update(counts.scores)
         return dict(sorted(total.items(), key=lambda entry: (-entry[1], entry[0])))
 
-    def answers(self) -> int:
+    def answer_count(self) -> int:
         return sum(counts.answers for counts in self.counters.values())
 
     def correct_answer_count(self) -> int:
         return sum(counts.right for counts in self.counters.values())
 
-    def cheers(self) -> int:
+    def cheer_count(self) -> int:
         return sum(counts.cheers for counts in self.counters.values())
 
 
@@ -100,15 +100,19 @@ def with_player(quiz: Quiz, player: str) -> Quiz:
 
 
 def with_question(quiz: Quiz, question: QuizQuestion) -> Quiz:
-    given = _keep_latest({**quiz.answered, question.number: quiz.answered.get(question.number, {})})
+    given = _keep_latest_questions(
+        {**quiz.answered, question.number: quiz.answered.get(question.number, {})}
+    )
     return structs.replace(quiz, question=question, answered=given)
 
 
-def with_answer(quiz: Quiz, actor: str, player: str, question: QuizQuestion, correct: bool) -> Quiz:
+def with_answer(
+    quiz: Quiz, replica_id: str, player: str, question: QuizQuestion, correct: bool
+) -> Quiz:
     """Return a copy of the quiz that includes one more answer. The answer is added to the counters
-    of the process `actor`. A new player joins the quiz by answering.
+    of the process `replica_id`. A new player joins the quiz by answering.
     """
-    counts = quiz.counters.get(actor, ProcessCounts())
+    counts = quiz.counters.get(replica_id, ProcessCounts())
     scores = counts.scores
     if correct:
         scores = {**scores, player: scores.get(player, 0) + question.points}
@@ -116,15 +120,15 @@ def with_answer(quiz: Quiz, actor: str, player: str, question: QuizQuestion, cor
     results = {**quiz.answered.get(question.number, {}), player: correct}
     return structs.replace(
         with_player(quiz, player) if player not in quiz.players else quiz,
-        counters={**quiz.counters, actor: counts},
+        counters={**quiz.counters, replica_id: counts},
         answered={**quiz.answered, question.number: results},
     )
 
 
-def with_cheer(quiz: Quiz, actor: str) -> Quiz:
-    counts = quiz.counters.get(actor, ProcessCounts())
+def with_cheer(quiz: Quiz, replica_id: str) -> Quiz:
+    counts = quiz.counters.get(replica_id, ProcessCounts())
     counts = structs.replace(counts, cheers=counts.cheers + 1)
-    return structs.replace(quiz, counters={**quiz.counters, actor: counts})
+    return structs.replace(quiz, counters={**quiz.counters, replica_id: counts})
 
 
 def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
@@ -149,7 +153,7 @@ def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
         players=a.players | b.players,
         question=max((q for q in (a.question, b.question) if q is not None), default=None),
         counters=ledgers,
-        answered=_keep_latest(given),
+        answered=_keep_latest_questions(given),
     )
 
 
@@ -163,11 +167,11 @@ def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
     )
 
 
-def _keep_latest(answers: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
+def _keep_latest_questions(by_question: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
     """Return the recorded answers for only the most recent questions. The questions are chosen by
     number, which keeps merges commutative.
     """
-    return {number: answers[number] for number in sorted(answers)[-REMEMBERED_QUESTIONS:]}
+    return {number: by_question[number] for number in sorted(by_question)[-REMEMBERED_QUESTIONS:]}
 
 
 class _StoredProcessCounts(Struct, frozen=True, array_like=True):
@@ -218,9 +222,13 @@ def encode_quiz(quiz: Quiz) -> bytes:
 
 
 def _player_indexes(
-    results: dict[str, bool], index_of: dict[str, int], right: bool
+    correct_by_player: dict[str, bool], index_of: dict[str, int], want_correct: bool
 ) -> tuple[int, ...]:
-    return tuple(sorted(index_of[name] for name, correct in results.items() if correct == right))
+    return tuple(
+        sorted(
+            index_of[name] for name, correct in correct_by_player.items() if correct == want_correct
+        )
+    )
 
 
 def decode_quiz(blob: bytes) -> Quiz:

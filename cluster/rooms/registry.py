@@ -22,7 +22,15 @@ from cluster.membership.membership import Membership
 from cluster.store.placement import Placement
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.rooms import NO_TOKEN, Checkpoint, Token, decode_checkpoint, room_key, room_of
+from cluster.values.rooms import (
+    NO_TOKEN,
+    Checkpoint,
+    RoomName,
+    Token,
+    decode_checkpoint,
+    room_key,
+    room_name_from_key,
+)
 from cluster.values.versions import Record, Sibling
 
 
@@ -37,26 +45,26 @@ class RoomPlacement:
         self._cached_view = ("", -1)
 
     @property
-    def placement_version(self) -> tuple[str, int]:
+    def cache_key(self) -> tuple[str, int]:
         """A value that changes whenever rooms might be assigned to different nodes. It consists of
         the ring digest and the membership version.
         """
         return (self._placement.ring.digest, self._members.version)
 
-    def partition(self, room: str) -> int:
+    def partition_of_room(self, room: str) -> int:
         return partition_of(room_key(room), self._partitions)
 
-    def owner_count(self, room: str) -> int:
+    def replica_count(self, room: str) -> int:
         """Return the number of nodes that own the room's record."""
-        return len(self._placement.ring.owners[self.partition(room)])
+        return len(self._placement.ring.owners[self.partition_of_room(room)])
 
     def assigned_node(self, room: str) -> NodeId | None:
         """Return the node that should run the room, or None if no node is available."""
-        return self.assigned_node_of_partition(self.partition(room))
+        return self.assigned_node_of_partition(self.partition_of_room(room))
 
     def assigned_node_of_partition(self, partition: int) -> NodeId | None:
-        if self._cached_view != self.placement_version:
-            self._cached_view = self.placement_version
+        if self._cached_view != self.cache_key:
+            self._cached_view = self.cache_key
             self._cache.clear()
         if partition not in self._cache:
             self._cache[partition] = self._first_usable_node(partition)
@@ -74,7 +82,7 @@ class RoomPlacement:
         """Return whether the named member is alive or only suspect."""
         return self._members.is_alive_or_suspect(name)
 
-    def might_be_running(self, token: Token) -> bool:
+    def holder_may_be_running(self, token: Token) -> bool:
         """Return whether the room process that holds the fencing token `token` might still be
         running. That is possible if its node is reachable and hasn't restarted.
         """
@@ -111,11 +119,13 @@ class RoomRegistry:
         from it.
         """
 
-    def on_record_changed(self, partition: int, key: bytes, record: Record | None) -> str | None:
+    def on_record_changed(
+        self, partition: int, key: bytes, record: Record | None
+    ) -> RoomName | None:
         """Update the index after a record has changed, or has been removed if `record` is None.
         Return the room's name, or None if the key isn't a room key.
         """
-        room = room_of(key)
+        room = room_name_from_key(key)
         if room is None:
             return None
         self.known.pop(room, None)
@@ -128,11 +138,11 @@ class RoomRegistry:
                 )
         return room
 
-    def token(self, room: str) -> Token:
+    def fencing_token(self, room: str) -> Token:
         known = self.known.get(room)
         return known.token if known is not None else NO_TOKEN
 
-    def scan_next_page(self) -> bool:
+    def try_scan_next_page(self) -> bool:
         """Scan the next page of records on disk. Return False if the scan is complete."""
         partition, after = self._scan_position
         while partition < self._partitions and not self._records.keys(partition):
@@ -141,7 +151,7 @@ class RoomRegistry:
             return False
         page = self._records.scan(partition, after, self._page_bytes)
         for key, record in page:
-            room = room_of(key)
+            room = room_name_from_key(key)
             if room is not None and room not in self.known:
                 self.on_record_changed(partition, key, record)
         self._scan_position = (partition, page[-1][0]) if page else (partition + 1, b"")

@@ -28,7 +28,7 @@ from cluster.messages import (
     RoomResponse,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.process import Caller
+from cluster.rooms.process import Caller, HasPendingWork
 from cluster.rooms.registry import RoomPlacement
 from cluster.rooms.runner import RoomRunner
 from cluster.values.members import NOBODY, MemberState, NodeId
@@ -93,13 +93,13 @@ class RoomRouter:
         out: Outbox,
         config: RoomsConfig,
         members: Membership,
-        homes: RoomPlacement,
+        placement: RoomPlacement,
         runner: RoomRunner,
     ) -> None:
         self._out = out
         self._config = config
         self._members = members
-        self._homes = homes
+        self._homes = placement
         self._runner = runner
         self._calls: dict[int, OpenCall] = {}
         self._queries: dict[int, _ListQuery] = {}
@@ -117,7 +117,7 @@ class RoomRouter:
             return
         number = self._runner.ids.next_id()
         call = self._calls[number] = OpenCall(request_id, request, self._out.now)
-        self._route(number, call)
+        self._route_call(number, call)
 
     def _check_request(self, request: RoomRequest) -> Refusal | None:
         if len(request.message) > self._config.message_bytes_max:
@@ -135,7 +135,7 @@ class RoomRouter:
             )
         return None
 
-    def _route(self, number: int, call: OpenCall) -> None:
+    def _route_call(self, call_id: int, call: OpenCall) -> None:
         home = call.hint or self._homes.assigned_node(call.request.room) or NOBODY
         call.hint = NOBODY
         if home == NOBODY or (home != self._out.name and not self._homes.is_reachable(home)):
@@ -145,15 +145,15 @@ class RoomRouter:
         fence = self._fences.get(call.request.room, NO_TOKEN)
         request = call.request
         if request.write_id is None and home != self._out.name and _may_resend(request):
-            write_id = derive_write_id(self._out.name, self._out.epoch, "room", number)
+            write_id = derive_write_id(self._out.name, self._out.epoch, "room", call_id)
             request = call.request = replace(request, write_id=write_id)
         if call.maybe_applied and request.write_id is not None:
-            request = replace(request, write_id=request.write_id.repeated(self._out.now - call.at))
+            request = replace(request, write_id=request.write_id.for_retry(self._out.now - call.at))
         if home == self._out.name:
-            self.on_here(Caller(number), request, fence)
+            self.on_here(Caller(call_id), request, fence)
             return
         call.forwarded = True
-        self._members.send(home, RoomAsk(number, request, fence, min(call.hops, HOPS_MAX)))
+        self._members.send(home, RoomAsk(call_id, request, fence, min(call.hops, HOPS_MAX)))
 
     def on_call_response(self, call_id: int, response: RoomResponse | Refusal) -> None:
         """Handle the response to a client's call to a room. The response comes from the room
@@ -175,7 +175,7 @@ class RoomRouter:
             detail = f"the outcome is unknown, and a retry failed: {response.detail}"
             response = Refusal(504, "unknown", detail[:256])
         if isinstance(response, RoomResponse) and response.token.number:
-            self._record_token(call.request.room, response.token)
+            self._record_fencing_token(call.request.room, response.token)
         self._out.reply(call.request_id, response)
 
     def _on_redirect(self, call_id: int, call: OpenCall, target: NodeId) -> None:
@@ -187,12 +187,12 @@ class RoomRouter:
         known = target == self._out.name or target in self._members.claims
         if known and target != call.sent_to and call.hops < HOPS_MAX:
             call.hint = target
-            self._route(call_id, call)
+            self._route_call(call_id, call)
         else:
             call.hops = 0
             call.retry_at = self._out.now + self._config.tick_us
 
-    def _record_token(self, room: str, token: Token) -> None:
+    def _record_fencing_token(self, room: str, token: Token) -> None:
         if len(self._fences) >= FENCES_MAX:
             self._fences.clear()  # Later responses restore the tokens.
         if token > self._fences.get(room, NO_TOKEN):
@@ -210,7 +210,7 @@ class RoomRouter:
         detail = f"the outcome is unknown: {call.sent_to} became unreachable during the call"
         self._out.reply(call.request_id, Refusal(504, "unknown", detail))
 
-    def tick(self) -> bool:
+    def tick(self) -> HasPendingWork:
         """Retry and expire pending calls and queries. Return whether any are still pending."""
         now = self._out.now
         for number, call in list(self._calls.items()):
@@ -219,7 +219,7 @@ class RoomRouter:
                 self._out.reply(call.request_id, self._timeout_error(call))
             elif call.retry_at:
                 if call.retry_at <= now:
-                    self._route(number, call)
+                    self._route_call(number, call)
             elif call.sent_to != self._out.name and not self._homes.is_reachable(call.sent_to):
                 self._on_target_lost(number, call)
         for query in list(self._queries.values()):
@@ -248,8 +248,8 @@ class RoomRouter:
             self._out.reply(request_id, Refusal(503, "overload", detail))
             return
         number = self._runner.ids.next_id()
-        others = self._members.others(MemberState.SUSPECT)
-        unasked = frozenset(self._members.others(MemberState.DEAD)) - set(others)
+        others = self._members.peers(MemberState.SUSPECT)
+        unasked = frozenset(self._members.peers(MemberState.DEAD)) - set(others)
         rows = [(self._out.name, row) for row in self.rows()]
         deadline = self._out.now + SURVEY_US
         self._queries[number] = query = _ListQuery(

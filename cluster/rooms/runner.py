@@ -36,6 +36,7 @@ from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageEr
 from cluster.rooms.call_receipts import CallReceipts, add_receipt
 from cluster.rooms.process import (
     Caller,
+    HasPendingWork,
     PendingCallbacks,
     QueuedMessage,
     RoomProcess,
@@ -51,8 +52,8 @@ from cluster.values.rooms import (
     CONTENT_TYPE,
     Checkpoint,
     Token,
+    blocking_token_number,
     encode_checkpoint,
-    read_fence,
     room_key,
 )
 from cluster.values.snapshot import RoomCounts
@@ -102,14 +103,14 @@ class RoomRunner:
         config: RoomsConfig,
         members: Membership,
         coordinator: Coordinator,
-        homes: RoomPlacement,
+        placement: RoomPlacement,
         registry: RoomRegistry,
     ) -> None:
         self._out = out
         self.config = config
         self._members = members
         self._coordinator = coordinator
-        self.homes = homes
+        self.homes = placement
         self.registry = registry
         self.ids = CallIdSequence(out.numbers)
         self.running: dict[str, RoomProcess] = {}
@@ -132,13 +133,13 @@ class RoomRunner:
 
     # --- access to the store --------------------------------------------------------------------
 
-    def submit_to_store(self, request: DataRequest, then: OnStored) -> None:
-        """Submit a request to this node's coordinator. `then` receives the response, possibly
+    def submit_to_store(self, request: DataRequest, on_response: OnStored) -> None:
+        """Submit a request to this node's coordinator. `on_response` receives the response, possibly
         before this method returns.
         """
         number = self.ids.next_id()
-        self._callbacks[number] = then
-        self._coordinator.request(ReplyTo(internal=number), request)
+        self._callbacks[number] = on_response
+        self._coordinator.handle_request(ReplyTo(internal=number), request)
 
     def _on_store_response(self, call_id: int, response: ClientResponse) -> None:
         on_response = self._callbacks.pop(call_id, None)
@@ -160,7 +161,7 @@ class RoomRunner:
             self.respond(waiter.caller, response)
 
     def has_mailbox_space(self, process: RoomProcess) -> bool:
-        return process.load < self.config.mailbox_max
+        return process.backlog_size < self.config.mailbox_max
 
     def reject_mailbox_full(self, caller: Caller, room: str) -> None:
         self._refused += 1
@@ -183,7 +184,7 @@ class RoomRunner:
             self.on_pending(process, process.pending)
         elif process.status == "serving":
             self.handle_builtin_message(process, message)
-            self.flush(process)
+            self.checkpoint_and_reply(process)
         else:
             process.queue.append(message)
 
@@ -195,25 +196,25 @@ class RoomRunner:
         else:
             while process.queue and process.status == "serving":
                 self.handle_builtin_message(process, process.queue.popleft())
-        self.flush(process)
+        self.checkpoint_and_reply(process)
 
-    def start_serving(self, process: RoomProcess, *, created: bool, revived: bool = False) -> None:
-        """Start serving a room on this node. `created` is true for a new room, and `revived` for a
+    def start_serving(self, process: RoomProcess, *, is_new: bool, reopened: bool = False) -> None:
+        """Start serving a room on this node. `is_new` is true for a new room, and `reopened` for a
         failed room that was reopened.
         """
         self._acknowledge_handoffs(process)
         # Other nodes report their subscribers again within this time.
         process.watched_until = self._out.now + 2 * self.config.watch_us
-        self.set_timers(process)
-        if created or revived:
+        self.restore_timers(process)
+        if is_new or reopened:
             openers = [message for message in process.queue if message.request.act == "open"]
             if openers:  # Otherwise, the `open` request has already timed out.
                 process.queue.remove(openers[0])
-                response = RoomResponse(b"", self._out.name, process.token, created, revived)
+                response = RoomResponse(b"", self._out.name, process.token, is_new, reopened)
                 self.respond(openers[0].caller, response)
         self.resume(process)
 
-    def set_timers(self, process: RoomProcess) -> None:
+    def restore_timers(self, process: RoomProcess) -> None:
         """Run the behaviour's `awake` callback to recreate the room's timers. For a user-defined
         room, the caller must then resume the room.
         """
@@ -278,7 +279,9 @@ class RoomRunner:
         if not calls.has_applied(request):
             self.apply_result(process, result)
         durable = process.keep == "checkpoint" or request.act == "open"
-        calls.record(request, result.reply, self._out.now, changed=changed, durable=durable)
+        calls.record_handled(
+            request, result.reply, self._out.now, state_changed=changed, durable=durable
+        )
         self.reply_to_message(process, message, result.reply)
 
     def reply_to_message(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
@@ -336,11 +339,11 @@ class RoomRunner:
             self.on_crash(process, _crash_message(error))
             return
         self.apply_result(process, result)
-        self.flush(process)
+        self.checkpoint_and_reply(process)
 
     # --- checkpoints ----------------------------------------------------------------------------
 
-    def flush(self, process: RoomProcess) -> None:
+    def checkpoint_and_reply(self, process: RoomProcess) -> None:
         """Save the room's state if it has unsaved changes. Otherwise, send the room's pending
         replies and events. Do nothing while a write is in progress.
         """
@@ -358,7 +361,7 @@ class RoomRunner:
         if process.stored and len(blob) > self.config.state_bytes_max:
             # Roll back only if the token is stored. Otherwise a merge is in progress, and a
             # rollback would lose changes that the other process has acknowledged.
-            self._roll_back_oversized(process, len(blob))
+            self._roll_back_oversized_state(process, len(blob))
             return
         process.in_flight, process.waiting = process.waiting, []
         process.events_in_flight, process.events = process.events, []
@@ -371,7 +374,7 @@ class RoomRunner:
         written = _PendingCheckpoint(process.token, state, len(blob), stored, receipts)
         self.submit_to_store(put, partial(self._on_checkpoint_response, process, written))
 
-    def _roll_back_oversized(self, process: RoomProcess, size_bytes: int) -> None:
+    def _roll_back_oversized_state(self, process: RoomProcess, size_bytes: int) -> None:
         """Roll back an oversized state to the last persisted state, and reject the pending calls.
         None of the discarded changes has been acknowledged.
         """
@@ -384,7 +387,7 @@ class RoomRunner:
         process.state, process.calls = process.saved_state, CallReceipts(process.calls.saved)
         for waiter in waiting:
             self.respond(waiter.caller, Refusal(413, "room full", detail))
-        self.set_timers(process)
+        self.restore_timers(process)
         if process.pending is not None:
             self.on_pending(process, process.pending)
 
@@ -407,7 +410,7 @@ class RoomRunner:
             self._checkpoints += 1
             process.saved_state, process.size = pending.state, size
             process.calls.saved = pending.receipts
-            self.update_context(process, response)
+            self.update_causal_context(process, response)
             process.tries = process.retry_at = 0
             if not pending.stored and process.token == token:
                 process.stored = True
@@ -423,7 +426,7 @@ class RoomRunner:
             elif process.reread:
                 self.on_conflict(process)
             elif process.has_unsaved_changes:
-                self.flush(process)
+                self.checkpoint_and_reply(process)
         if process.close_request is None and not process.writing:
             self.on_written(process)
 
@@ -433,10 +436,10 @@ class RoomRunner:
         # These replies keep waiting, because the next checkpoint also covers them.
         process.waiting[:0] = waiters
         if isinstance(response, WriteResponse):
-            self.update_context(process, response)
+            self.update_causal_context(process, response)
         if isinstance(response, Refusal) and response.status == 409:
             process.token_floor = max(
-                process.token_floor, read_fence(response.fence, response.detail)
+                process.token_floor, blocking_token_number(response.fence, response.detail)
             )
             process.reread = True
             self.on_conflict(process)
@@ -447,7 +450,7 @@ class RoomRunner:
         if process.close_request is not None:
             self._delete_room_record(process)
 
-    def update_context(self, process: RoomProcess, response: WriteResponse) -> None:
+    def update_causal_context(self, process: RoomProcess, response: WriteResponse) -> None:
         """Update the process's causal context from the response to a write.
 
         If the record has siblings or the outcome is unknown, the response's context can cover
@@ -489,7 +492,7 @@ class RoomRunner:
         if isinstance(response, WriteResponse) and response.outcome == "ok":
             closed = Refusal(404, "no such room", f"{process.name} was closed during the call")
             waiting, process.waiting = process.waiting, []
-            self.remove(process, "closed")
+            self.stop_room(process, "closed")
             for waiter in waiting:
                 self.respond(waiter.caller, closed)
             self.respond(message.caller, RoomResponse(b"", self._out.name, process.token))
@@ -499,19 +502,23 @@ class RoomRunner:
         refusal = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
         self.respond(message.caller, refusal)
         if isinstance(response, Refusal) and response.status != 409:
-            self.set_timers(process)
+            self.restore_timers(process)
             self.resume(process)
             return
         # The record might be deleted or belong to another process, so the room needs a new claim
         # before it acknowledges anything else.
-        fenced = read_fence(response.fence, response.detail) if isinstance(response, Refusal) else 0
+        fenced = (
+            blocking_token_number(response.fence, response.detail)
+            if isinstance(response, Refusal)
+            else 0
+        )
         process.token_floor = max(process.token_floor, process.token.number, fenced)
         process.reread = True
         self.on_conflict(process)
 
     # --- stopping a process ---------------------------------------------------------------------
 
-    def remove(self, process: RoomProcess, reason: ExitReason, detail: str = "") -> None:
+    def stop_room(self, process: RoomProcess, reason: ExitReason, detail: str = "") -> None:
         """Stop a room's process and cancel its timers. Callers that are still waiting receive an
         error with an unknown outcome.
         """
@@ -532,7 +539,7 @@ class RoomRunner:
 
     # --- periodic work --------------------------------------------------------------------------
 
-    def tick(self) -> bool:
+    def tick(self) -> HasPendingWork:
         """Retry failed checkpoints and expire old messages. Return whether any room still has
         pending work.
         """
@@ -540,7 +547,7 @@ class RoomRunner:
         cutoff = now - self.config.call_timeout_us
         for process in list(self.running.values()):
             idle = process.status == "serving" and not process.reread
-            if idle and not (process.load or process.has_unsaved_changes or process.events):
+            if idle and not (process.backlog_size or process.has_unsaved_changes or process.events):
                 continue
             busy = True
             for message in pop_expired(process.queue, cutoff):
@@ -553,18 +560,18 @@ class RoomRunner:
             if process.reread and not process.writing and process.retry_at <= now:
                 self.on_conflict(process)
             elif process.status == "serving":
-                self.flush(process)
+                self.checkpoint_and_reply(process)
         return busy
 
-    def take_counts(self, starting_rooms: int) -> RoomCounts:
+    def take_metrics(self, starting_count: int) -> RoomCounts:
         """Return the room statistics for the periodic report, and reset the counters for the next
         interval.
         """
         running = self.running.values()
-        loads = [process.load for process in running]
+        loads = [process.backlog_size for process in running]
         counts = RoomCounts(
             serving=sum(1 for p in running if p.status == "serving"),
-            starting=starting_rooms + sum(1 for p in running if p.status == "starting"),
+            starting=starting_count + sum(1 for p in running if p.status == "starting"),
             moving=sum(1 for p in running if p.status == "moving"),
             queued=sum(loads),
             longest=max(loads, default=0),

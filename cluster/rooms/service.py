@@ -118,11 +118,11 @@ class RoomService:
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
         )
-        runner.on_conflict = self._resolve_conflict
+        runner.on_conflict = self._resolve_owner_conflict
         runner.on_written = self.handoffs.on_checkpoint_written
         runner.on_publish = lambda room, payload: topics.publish_internal(room_topic(room), payload)
         runner.on_local = self.router.on_call_response
-        self.handoffs.on_lost = lambda process: self.claims.start(process.name, "merged")
+        self.handoffs.on_lost = lambda process: self.claims.acquire(process.name, "merged")
         self._topics = topics
         self._watch_due = 0
         self.router.on_here = self._deliver_locally
@@ -153,12 +153,12 @@ class RoomService:
                 self._tick()
             case ["look"]:
                 self._review_scheduled = False
-                self._review_placement()
+                self._reconcile_placement()
             case ["job"]:
                 self._jobs.on_timer()
                 self._schedule_tick()
             case ["scan"]:
-                if self.registry.scan_next_page():
+                if self.registry.try_scan_next_page():
                     self._out.set_timer(SCAN, self._out.now)
                 self.schedule_placement_check()
             case _:
@@ -215,20 +215,20 @@ class RoomService:
             self._review_scheduled = True
             self._out.set_timer(REVIEW_TIMER, self._out.now)
 
-    def _review_placement(self) -> None:
+    def _reconcile_placement(self) -> None:
         own_name = self._out.name
         if self._members.leaving:
             return
         conflicts, self._conflicts = self._conflicts, {}
         for name in conflicts:
             if name in self.running_processes:
-                self._resolve_conflict(self.running_processes[name])
-        self.handoffs.find_rooms_to_move()
+                self._resolve_owner_conflict(self.running_processes[name])
+        self.handoffs.queue_misplaced_rooms()
         for name, known in list(self.registry):
             if name in self.running_processes or known.failed or name in self.claims.open:
                 continue
             if self.homes.assigned_node_of_partition(known.partition) == own_name:
-                self.claims.start(name, "died")
+                self.claims.acquire(name, "died")
         self._schedule_tick()
 
     def on_stored_record_changed(self, partition: int, key: bytes, record: Record | None) -> None:
@@ -279,7 +279,7 @@ class RoomService:
             kind = request.behaviour if request.act == "open" else ""
         return isinstance(BEHAVIOURS.get(kind), WorkerBehaviour)
 
-    def _deliver_locally(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+    def _deliver_locally(self, caller: Caller, request: RoomRequest, fencing_token: Token) -> None:
         """Deliver a message to a room that runs on this node, or start the room here if it isn't
         running yet.
         """
@@ -293,15 +293,17 @@ class RoomService:
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running_processes.get(name)
         if process is not None:
-            if request.write_id is not None and self._was_paused():
+            if request.write_id is not None and self._was_node_paused():
                 # The request waited during a pause, so another node might have applied a repeat.
                 self._verify_ownership(process)
-            if fence > process.token:
-                self.runner.fence_off_process(process, fence)
-                self._resolve_conflict(process)
+            if fencing_token > process.token:
+                self.runner.fence_off_process(process, fencing_token)
+                self._resolve_owner_conflict(process)
             self.runner.deliver(process, message)
         elif name in self.claims.open or room_count < self._config.rooms_max:
-            self.claims.start(name, "died", messages=(message,), token_floor=fence.number)
+            self.claims.acquire(
+                name, "died", messages=(message,), highest_token=fencing_token.number
+            )
         else:
             capacity_detail = (
                 f"not applied: this node already runs the maximum of {self._config.rooms_max} rooms"
@@ -324,7 +326,7 @@ class RoomService:
             case RoomRecall(room, token):
                 self._on_handoff_request(room, token, sender)
             case RoomNotHere(room, token):
-                self.claims.on_room_gone(room, token)
+                self.claims.on_previous_owner_stopped(room, token)
             case RoomWatch(room):
                 self._on_remote_subscription(room)
                 return
@@ -334,13 +336,13 @@ class RoomService:
                 self.router.on_room_list(number, rows, sender)
         self._schedule_tick()
 
-    def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+    def _on_remote_call(self, caller: Caller, request: RoomRequest, fencing_token: Token) -> None:
         if not self.supports_rooms or self._members.leaving:
             self.runner.respond(caller, make_redirect_refusal(None))
             return
         home = self.homes.assigned_node(request.room)
         if request.room in self.running_processes or home == self._out.name:
-            self._deliver_locally(caller, request, fence)
+            self._deliver_locally(caller, request, fencing_token)
         else:
             self.runner.respond(caller, make_redirect_refusal(home))
 
@@ -374,14 +376,14 @@ class RoomService:
 
     # --- conflicts and crashes ------------------------------------------------------------------
 
-    def _resolve_conflict(self, process: RoomProcess) -> None:
+    def _resolve_owner_conflict(self, process: RoomProcess) -> None:
         """Resolve a conflict between two instances of the same room. A conflict arises when another
         instance takes ownership of the room or writes to its record.
         """
         if process.token_floor >= process.token.number:
             self.runner.fence_off_process(process, Token(process.token_floor))
         if self.homes.assigned_node(process.name) in (self._out.name, None):
-            self.claims.start(process.name, "merged")
+            self.claims.acquire(process.name, "merged")
         else:
             self.handoffs.enqueue(process)
         self._schedule_tick()
@@ -396,11 +398,11 @@ class RoomService:
 
     def on_periodic_report(self) -> None:
         """Handle the node's periodic report, which is late if the node has been paused."""
-        if self._was_paused():
+        if self._was_node_paused():
             self.on_process_paused()
         self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
 
-    def _was_paused(self) -> bool:
+    def _was_node_paused(self) -> bool:
         """Return whether the node has just resumed, although no timer has reported the pause yet."""
         due = self._pulse_due
         return due is not None and self._out.now - due > self._config.doubt_us
@@ -408,7 +410,7 @@ class RoomService:
     def _verify_ownership(self, process: RoomProcess) -> None:
         if process.status == "serving" and process.keep == "checkpoint":
             process.status, process.since = "starting", self._out.now
-            self.claims.start(process.name, "merged")
+            self.claims.acquire(process.name, "merged")
 
     def _stop_and_take_mailbox(
         self, process: RoomProcess, reason: ExitReason, detail: str
@@ -416,9 +418,9 @@ class RoomService:
         queue = tuple(process.queue)
         process.queue.clear()
         if process.keep == "heir":
-            self._crashed_states.store_state(process.name, process.token, process.state)
-        self.runner.remove(process, reason, detail)
-        self.handoffs.forget(process)
+            self._crashed_states.try_store_state(process.name, process.token, process.state)
+        self.runner.stop_room(process, reason, detail)
+        self.handoffs.cancel_handoff(process)
         return queue
 
     def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
@@ -446,7 +448,7 @@ class RoomService:
     ) -> None:
         inherited = self._crashed_states.take_state(process.name)
         state = inherited.state if inherited is not None else None
-        self.claims.start(process.name, start_reason, messages=queue, inherited_state=state)
+        self.claims.acquire(process.name, start_reason, messages=queue, inherited_state=state)
 
     def _restart_all_rooms(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
@@ -491,7 +493,7 @@ class RoomService:
         rows = [
             process.status_row() for process in self.running_processes.values()
         ] + self.claims.status_rows()
-        if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
+        if len(self._members.peers(MemberState.SUSPECT)) + 1 < self._write_quorum:
             # The rooms can be read, but a change can't reach a write quorum.
             rows = [replace(r, blocked=r.keep in ("", "checkpoint")) for r in rows]
         if error := self._jobs.worker_error:
@@ -544,8 +546,8 @@ class RoomService:
             worker_error=self._jobs.worker_error,
         )
 
-    def take_counts(self) -> RoomCounts:
-        return self.runner.take_counts(len(self.claims.status_rows()))
+    def take_metrics(self) -> RoomCounts:
+        return self.runner.take_metrics(len(self.claims.status_rows()))
 
     def describe_pending_handoff(self) -> str:
         """Describe the room that this node must still hand off before it can leave the cluster.

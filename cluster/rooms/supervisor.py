@@ -82,16 +82,18 @@ class Supervisor:
         room that crashes once while another is in a crash loop is restarted.
         """
         self._crashes.append((now, room))
-        if (restarts := self._record_restart(self._room_restarts, now)) <= self._restarts_max:
+        if (
+            restarts := self._add_and_count_restarts(self._room_restarts, now)
+        ) <= self._restarts_max:
             return Restart(restarts)
-        escalations = self._record_restart(self._escalations, now)
+        escalations = self._add_and_count_restarts(self._escalations, now)
         if escalations <= self._restarts_max:
             self._room_restarts.clear()
             return Escalate(restarts)
         # Level 2 stays at its limit for the rest of its window. A second room in a crash loop is
         # then stopped at level 1's limit, without three more restarts of all rooms.
         self._escalations.pop()
-        if self._crashes_most_often(room, now):
+        if self._has_most_crashes(room, now):
             self._room_restarts.clear()
             others = [crash for crash in self._crashes if crash[1] != room]
             self._crashes = deque(others, self._crashes.maxlen)
@@ -99,7 +101,7 @@ class Supervisor:
         self._room_restarts.pop()
         return Restart(restarts)
 
-    def _record_restart(self, restart_times: deque[int], now: int) -> int:
+    def _add_and_count_restarts(self, restart_times: deque[int], now: int) -> int:
         """Record a restart and return the number of restarts within the time window. As in OTP,
         both ends of the window are inclusive.
         """
@@ -108,7 +110,7 @@ class Supervisor:
         restart_times.append(now)
         return len(restart_times)
 
-    def _crashes_most_often(self, room: str, now: int) -> bool:
+    def _has_most_crashes(self, room: str, now: int) -> bool:
         crash_counts = Counter(name for at, name in self._crashes if now - at <= self._window_us)
         return crash_counts[room] == max(crash_counts.values())
 
@@ -137,7 +139,7 @@ class CrashedRoomStates(Generic[S]):
     def __len__(self) -> int:
         return len(self._states)
 
-    def store_state(self, room: str, token: Token, state: S) -> bool:
+    def try_store_state(self, room: str, token: Token, state: S) -> bool:
         """Keep the state of a crashed room until the room restarts. Return False if there is no
         space, or if a state with a higher fencing token is already stored.
         """

@@ -33,9 +33,9 @@ from cluster.values.room_jobs import (
     Callback,
     JobResult,
     RoomJob,
-    failed,
+    failed_result,
 )
-from cluster.values.rooms import CallbackContext, Checkpoint, Keep
+from cluster.values.rooms import CallbackContext, Checkpoint, Durability
 from cluster.values.versions import Context
 
 
@@ -49,19 +49,21 @@ class UserRooms:
 
     # --- initial state --------------------------------------------------------------------------
 
-    def initialize(
+    def submit_init_job(
         self,
         behaviour: JsonBehaviour,
-        keep: Keep,
+        durability: Durability,
         context: CallbackContext,
         argument: bytes,
         on_result: Callable[[JobResult], None],
     ) -> None:
         """Submit a job that runs the `init` callback, and pass its result to `on_result`."""
-        job = RoomJob(behaviour.name, "init", context, (), self._state_limit(keep), argument)
+        job = RoomJob(
+            behaviour.name, "init", context, (), self._max_state_bytes(durability), argument
+        )
         self.jobs.submit(PendingJob(behaviour, lambda: job, lambda _job, result: on_result(result)))
 
-    def merge(
+    def submit_merge_job(
         self,
         behaviour: JsonBehaviour,
         room: str,
@@ -95,7 +97,7 @@ class UserRooms:
         self.jobs.queue_warning(quarantine_message(room, record.reason))
         self._runner.store_failure_record(room, record, context)
 
-    def _state_limit(self, durability: Keep) -> int:
+    def _max_state_bytes(self, durability: Durability) -> int:
         checkpointed = durability == "checkpoint"
         return self._runner.config.state_bytes_max if checkpointed else MEMORY_STATE_BYTES_MAX
 
@@ -124,7 +126,7 @@ class UserRooms:
                 PendingJob(pending.behaviour, build, partial(self._on_job_result, process, pending))
             )
         elif process.calls.must_save and process.status == "serving":
-            self._runner.flush(process)
+            self._runner.checkpoint_and_reply(process)
 
     def _build_job(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
         """Return the next callback that the room must run, as a job for the worker, or None if
@@ -145,7 +147,10 @@ class UserRooms:
             pending.message = process.queue[0]
             request = pending.message.request
             callback, argument = "cast" if request.act == "cast" else "call", request.message
-        context, limit = process.callback_context(self._out.now), self._state_limit(process.keep)
+        context, limit = (
+            process.callback_context(self._out.now),
+            self._max_state_bytes(process.keep),
+        )
         return RoomJob(pending.behaviour.name, callback, context, (process.state,), limit, argument)
 
     def _on_job_result(
@@ -155,15 +160,15 @@ class UserRooms:
         is_current = (
             self._is_serving(process)
             and process.state is job.states[0]
-            and process.token.actor == job.context.actor
+            and process.token.writer_id == job.context.actor
         )
         has_expired = message is not None and not (process.queue and process.queue[0] is message)
-        if is_current and (result.stalled or not has_expired):
+        if is_current and (result.is_timeout_or_fatal or not has_expired):
             pending.message = None if message is None or has_expired else process.queue.popleft()
             self._apply_result(process, pending, job, result)
         pending.scheduled = False
         self._schedule_next_job(process, pending)
-        self._runner.flush(process)
+        self._runner.checkpoint_and_reply(process)
 
     def _apply_result(
         self, process: RoomProcess, pending: PendingCallbacks, job: RoomJob, result: JobResult
@@ -175,7 +180,9 @@ class UserRooms:
             pending.reminders.pop(job.argument.decode(), None)
         added = sum(name not in process.timers for name, _ in result.reminders)
         if len(process.timers) + added > REMINDERS_MAX:
-            result = failed("crashed", f"a room can have at most {REMINDERS_MAX:,} reminders")
+            result = failed_result(
+                "crashed", f"a room can have at most {REMINDERS_MAX:,} reminders"
+            )
         if result.failure is None:
             if message is None or not process.calls.has_applied(message.request):
                 for name, _ in result.reminders:
@@ -197,11 +204,11 @@ class UserRooms:
             self._runner.on_crash(process, result.detail)
 
 
-def refusal_for_failed_job(result: JobResult, outcome: str) -> Refusal:
+def refusal_for_failed_job(result: JobResult, message_prefix: str) -> Refusal:
     """Return the error response for the caller of a failed job. The error message begins with
-    `outcome`.
+    `message_prefix`.
     """
-    detail = f"{outcome}: {result.detail}"
+    detail = f"{message_prefix}: {result.detail}"
     if result.failure == "rejected":
         return Refusal(400, "not understood", detail)
     if result.failure == "too-large":

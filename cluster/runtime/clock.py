@@ -11,8 +11,10 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from cluster.config import TimeUs
 
-def _best_clock() -> int:
+
+def _monotonic_clock_id() -> int:
     """Return the ID of a clock that advances during suspend, if the system has one.
 
     `CLOCK_MONOTONIC` does so on macOS, but not on Linux. A browser defines `CLOCK_BOOTTIME`, but
@@ -26,11 +28,11 @@ def _best_clock() -> int:
     return clock_id
 
 
-_CLOCK_ID: Final = _best_clock()
+_CLOCK_ID: Final = _monotonic_clock_id()
 _ANCHOR_NS: Final = time.time_ns() - time.clock_gettime_ns(_CLOCK_ID)
 
 
-def now() -> int:
+def now() -> TimeUs:
     """Return the time in microseconds since the Unix epoch. The result never decreases."""
     return (_ANCHOR_NS + time.clock_gettime_ns(_CLOCK_ID)) // 1_000
 

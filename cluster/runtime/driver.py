@@ -18,7 +18,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
 from cluster.analysis.totals import NodeTotals
-from cluster.config import Config
+from cluster.config import Config, TimeUs
 from cluster.effects import (
     CancelTimer,
     DeliverToListeners,
@@ -73,12 +73,12 @@ from cluster.runtime.feeds import (
     TopicListener,
     TopicListeners,
 )
-from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
-from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.clients import ClientConnection, ResponseReceiver
+from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import Direction, TransportFault, TransportFaults
 from cluster.runtime.network.links import LossReason, PeerLinks
 from cluster.runtime.network.reachability import ReachabilityDetector
-from cluster.runtime.network.receivers import CodedDetail
+from cluster.runtime.network.receivers import MessageWithCode
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
 from cluster.runtime.storage.store import Store
@@ -116,7 +116,7 @@ def _interrupted_response(request: Request) -> Response:
             return _STOPPED
 
 
-class Machine(Protocol):
+class StateMachine(Protocol):
     """The state machine interface that the driver runs. `cluster.node.Node` implements it."""
 
     def handle(self, event: Input, now: int) -> list[Effect]: ...
@@ -161,17 +161,17 @@ class Driver:
         self.halted: asyncio.Future[Halt] = asyncio.get_running_loop().create_future()
         self._store = store
         self._faults = TransportFaults(rng)
-        self._machine: Machine | None = None
+        self._machine: StateMachine | None = None
         self._links: PeerLinks | None = None
         self._keyring = keyring
         self._reachability = ReachabilityDetector()
-        self._datagrams = Datagrams(self, self._faults, keyring, self._reachability, name)
+        self._datagrams = UdpTransport(self, self._faults, keyring, self._reachability, name)
         self._server: asyncio.Server | None = None
         self._timers = Timers(self._on_timer)
         self._listeners = TopicListeners(config.spread, self._on_listener_closed)
         self._inbox: deque[Input] = deque()
         self._busy = False
-        self._pending_requests: dict[RequestId, tuple[AnswerReceiver, Request]] = {}
+        self._pending_requests: dict[RequestId, tuple[ResponseReceiver, Request]] = {}
         self._ids = count(1)
         self._clients = 0
         self._lag_us = 0
@@ -179,7 +179,7 @@ class Driver:
 
     async def start(
         self,
-        machine: Machine,
+        machine: StateMachine,
         udp: socket.socket,
         tcp: socket.socket,
         gossip: Address,
@@ -209,7 +209,7 @@ class Driver:
         if self._links is not None:
             self._links.change_advertised_address(event.gossip)
             self._links.http_address = event.http_address
-        self.feed(event)
+        self.handle_inputs(event)
 
     async def close_event_streams(self, grace_s: float) -> None:
         """Close all event streams and topic subscriptions, and then wait `grace_s` so that
@@ -233,7 +233,7 @@ class Driver:
 
     # --- input handling ------------------------------------------------------------------------
 
-    def feed(self, *events: Input) -> None:
+    def handle_inputs(self, *events: Input) -> None:
         """Pass events to the node's state machine in order. If another event is being handled,
         queue the new events.
         """
@@ -303,7 +303,7 @@ class Driver:
         if halt.newer_epoch:
             self._store.record_used_epoch(halt.newer_epoch)
         if halt.older_copy:
-            self._store.mark_stale()
+            self._store.mark_as_outdated_copy()
         self._timers.clear()
         pending_requests, self._pending_requests = self._pending_requests, {}
         for request_id, (receiver, request) in pending_requests.items():
@@ -316,11 +316,11 @@ class Driver:
 
     # --- callbacks from timers, storage and transport --------------------------------------------
 
-    def _on_timer(self, timer: TimerKey, due: int) -> None:
+    def _on_timer(self, timer: TimerKey, due: TimeUs) -> None:
         self._lag_us = max(self._lag_us, clock.now() - due)
         if timer == PULSE:
             self._report_measurements()
-        self.feed(TimerFired(timer, due))
+        self.handle_inputs(TimerFired(timer, due))
 
     def _report_measurements(self) -> None:
         sent, self._datagrams.bytes_out = self._datagrams.bytes_out, 0
@@ -335,7 +335,7 @@ class Driver:
         missed = self._listeners.take_missed_count()
         disk_error, memory = self._store.last_error, resident_bytes()
         commits, paths = self._store.commit_count, self._reachability.path_problems(clock.now())
-        self.feed(
+        self.handle_inputs(
             ProcessMeasured(
                 self._lag_us,
                 memory,
@@ -371,19 +371,21 @@ class Driver:
             self._logged_warnings.add(message)
             LOG.warning(message)
 
-    def _on_persisted(self, token: int) -> None:
+    def _on_persisted(self, write_seq: int) -> None:
         disk, commits = self._store.health, self._store.synced_commits
-        self.feed(Persisted(token, disk.last_error, commits, disk.is_full, disk.last_error_cause))
+        self.handle_inputs(
+            Persisted(write_seq, disk.last_error, commits, disk.is_full, disk.last_error_cause)
+        )
 
-    def _on_persist_refused(self, token: int, reason: str) -> None:
+    def _on_persist_refused(self, write_seq: int, reason: str) -> None:
         disk = self._store.health
-        self.feed(PersistRefused(token, reason, disk.is_full, disk.last_error_cause))
+        self.handle_inputs(PersistRefused(write_seq, reason, disk.is_full, disk.last_error_cause))
 
     def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
-        self.feed(CorruptionFound(kind, partition, count))
+        self.handle_inputs(CorruptionFound(kind, partition, count))
 
     def arrived(self, packets: list[Received]) -> None:
-        self.feed(*packets)
+        self.handle_inputs(*packets)
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
         if self._links is not None:
@@ -394,13 +396,13 @@ class Driver:
             self._warn_once(f"{peer.rpartition(':')[0]} {detail}")
         elif reason == "family":
             self._warn_once(f"{peer} {detail}. Configure every node to listen on [::]")
-        if isinstance(detail, CodedDetail):
-            self.feed(Rejected(reason, peer, detail.message, detail.code))
+        if isinstance(detail, MessageWithCode):
+            self.handle_inputs(Rejected(reason, peer, detail.message, detail.code))
         else:
-            self.feed(Rejected(reason, peer, detail))
+            self.handle_inputs(Rejected(reason, peer, detail))
 
     def link_lost(self, address: Address, reason: LossReason) -> None:
-        self.feed(LinkClosed(address, reason))
+        self.handle_inputs(LinkClosed(address, reason))
 
     # --- requests --------------------------------------------------------------------------------
 
@@ -419,7 +421,7 @@ class Driver:
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
         """Submit requests to the node. The responses go to `receiver`, possibly before this method
         returns.
         """
@@ -429,11 +431,11 @@ class Driver:
             return
         for requested in requests:
             self._pending_requests[requested.id] = receiver, requested.request
-        self.feed(*requests)
+        self.handle_inputs(*requests)
 
     def abandon(self, request_id: RequestId) -> None:
         if self._pending_requests.pop(request_id, None) is not None:
-            self.feed(RequestAbandoned(request_id))
+            self.handle_inputs(RequestAbandoned(request_id))
 
     async def request(self, request: Request, /) -> Response:
         """Send a request to the node and wait for the response."""
@@ -468,7 +470,7 @@ class Driver:
 
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
         """Subscribe to a topic. The listener receives every new message until it is closed."""
-        listener, count = self._listeners.open(topic)
+        listener, count = self._listeners.subscribe(topic)
         try:
             response = await self.request(ListenCommand(topic, count))
         except asyncio.CancelledError:
@@ -479,9 +481,9 @@ class Driver:
             return response
         return listener
 
-    def _on_listener_closed(self, topic: str, count: int) -> None:
+    def _on_listener_closed(self, topic: str, remaining_listeners: int) -> None:
         if not self.halted.done():
-            listen = Requested(self.next_request(), ListenCommand(topic, count))
+            listen = Requested(self.next_request(), ListenCommand(topic, remaining_listeners))
             self.ask([listen], _LocalRequest(self.log))
 
     def record(self) -> list[Fact]:
@@ -500,15 +502,17 @@ class Driver:
         changed = self._faults.apply(TransportFault(kind, peers, direction, fraction, delay_ms))
         if self._links is not None:
             self._links.on_faults_changed()
-        in_force = self._faults.in_force()
+        in_force = self._faults.describe_active()
         detail, healed = "; ".join(in_force), kind == "heal"
         for fault, affected in changed:
-            amounts = self._faults.fault_amounts_by_peer(fault)
-            self.feed(FaultChanged(fault, affected, detail, healed, in_force, amounts, direction))
+            amounts = self._faults.loss_or_delay_by_peer(fault)
+            self.handle_inputs(
+                FaultChanged(fault, affected, detail, healed, in_force, amounts, direction)
+            )
         return in_force
 
 
-def _make_memory_reader() -> Callable[[], int]:
+def _make_rss_bytes_reader() -> Callable[[], int]:
     """Return a platform-specific function that reports the process's resident memory in bytes."""
     try:
         statm = os.open("/proc/self/statm", os.O_RDONLY | os.O_CLOEXEC)
@@ -519,4 +523,4 @@ def _make_memory_reader() -> Callable[[], int]:
     return lambda: int(os.pread(statm, 128, 0).split()[1]) * page
 
 
-resident_bytes: Final = _make_memory_reader()
+resident_bytes: Final = _make_rss_bytes_reader()

@@ -137,14 +137,14 @@ class FactLogReader:
         if self._position is not None:
             await log.wait_for_fact_at(self._position)
         if self._position is None or self._position < log.start_position:
-            return await self._resync()
+            return await self._restart_from_snapshot()
         facts = log.read(self._position, facts_max)
         self._position += len(facts)
         if facts:
             self._last_seq = facts[-1].seq
         return facts
 
-    async def _resync(self) -> list[Fact]:
+    async def _restart_from_snapshot(self) -> list[Fact]:
         missed = self._gap or self._position is not None
         try:
             snapshot, self._position = await self._node.snapshot()
@@ -188,27 +188,27 @@ class TopicListener:
         self._queue.append(item)
         self._bytes += len(item.payload)
         config, drop_count = self._config, 0
-        if self._exceeds(config.listener_queue_max, config.listener_bytes_max):
+        if self._queue_exceeds(config.listener_queue_max, config.listener_bytes_max):
             now = asyncio.get_running_loop().time()
             self._full_since = self._full_since or now
             if now - self._full_since >= config.listener_patience_us / SECOND:
-                drop_count = self._drop(config.listener_queue_max, config.listener_bytes_max)
+                drop_count = self._drop_oldest(config.listener_queue_max, config.listener_bytes_max)
             else:
-                drop_count = self._drop(config.kept_max, config.kept_bytes_max)
+                drop_count = self._drop_oldest(config.kept_max, config.kept_bytes_max)
         self.dropped += drop_count
         self._changed.set()
         return drop_count
 
-    def _exceeds(self, items_max: int, bytes_max: int) -> bool:
+    def _queue_exceeds(self, items_max: int, bytes_max: int) -> bool:
         """Return whether the queue exceeds either limit. A single message may have any size."""
         return len(self._queue) > 1 and (len(self._queue) > items_max or self._bytes > bytes_max)
 
-    def _drop(self, items_max: int, bytes_max: int) -> DroppedMessageCount:
+    def _drop_oldest(self, items_max: int, bytes_max: int) -> DroppedMessageCount:
         """Drop the oldest messages until the queue is within the limits, and return how many were
         dropped.
         """
         drop_count = 0
-        while self._exceeds(items_max, bytes_max):
+        while self._queue_exceeds(items_max, bytes_max):
             self._bytes -= len(self._queue.popleft().payload)
             drop_count += 1
         return drop_count
@@ -224,7 +224,9 @@ class TopicListener:
             await self._changed.wait()
         items = [self._queue.popleft() for _ in range(min(READ_MAX, len(self._queue)))]
         self._bytes -= sum(len(item.payload) for item in items)
-        if not self._exceeds(self._config.listener_queue_max, self._config.listener_bytes_max):
+        if not self._queue_exceeds(
+            self._config.listener_queue_max, self._config.listener_bytes_max
+        ):
             self._full_since = 0.0
         dropped, self.dropped = self.dropped, 0
         return dropped, items
@@ -246,7 +248,7 @@ class TopicListeners:
         self._topics: dict[str, list[TopicListener]] = {}
         self._missed = 0
 
-    def open(self, topic: str) -> tuple[TopicListener, ListenerCount]:
+    def subscribe(self, topic: str) -> tuple[TopicListener, ListenerCount]:
         """Add a listener to a topic. Return the listener and the number of listeners that the topic
         now has.
         """
@@ -264,12 +266,14 @@ class TopicListeners:
             del self._topics[listener.topic]
         self._on_listener_closed(listener.topic, len(listeners))
 
-    def deliver(self, item: BroadcastItem, number: int) -> None:
-        """Deliver a message to the listeners of its topic. If `number` is 0, all listeners receive
-        the message. Otherwise, `number` selects a single listener, counting from 1.
+    def deliver(self, item: BroadcastItem, listener_number: int) -> None:
+        """Deliver a message to the listeners of its topic. If `listener_number` is 0, all listeners receive
+        the message. Otherwise, `listener_number` selects a single listener, counting from 1.
         """
         listeners = self._topics.get(item.topic, [])
-        for listener in listeners[number - 1 : number] if number else listeners:
+        for listener in (
+            listeners[listener_number - 1 : listener_number] if listener_number else listeners
+        ):
             self._missed += listener.deliver(item)
 
     def take_missed_count(self) -> int:

@@ -92,14 +92,14 @@ class BoundedLogFile:
         """Append a line. If the write fails, for example on a full disk, the line is dropped."""
         data = f"{escape_log_entry(line)}\n".encode("utf-8", "replace")
         try:
-            while not self._append(data):
+            while not self._try_append(data):
                 pass
         except OSError as error:
             if error.errno in TOO_MANY_FILES_ERRNOS:
                 with suppress(OSError):
                     os.write(self._last_descriptor, data)
 
-    def _append(self, data: bytes) -> bool:
+    def _try_append(self, data: bytes) -> bool:
         """Append data under a lock. Return False if the file was rotated and the caller must retry."""
         with open(self._path, "ab", buffering=0) as file:
             file_stat = os.fstat(file.fileno())
@@ -119,7 +119,7 @@ class BoundedLogFile:
             return True
 
 
-def log_line(at_us: int, node_name: str, text: str) -> str:
+def format_log_line(at_us: int, node_name: str, text: str) -> str:
     """Format a log line with the local date and time, the node's name and the message."""
     second, rest = divmod(at_us, 1_000_000)
     return f"{strftime('%Y-%m-%d %H:%M:%S', localtime(second))}.{rest // 1_000:03d}  {node_name}  {text}"
@@ -132,11 +132,13 @@ class _LineHandler(logging.Handler):
         self._file = file
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._file.write(log_line(round(record.created * 1e6), self._node, self.format(record)))
+        self._file.write(
+            format_log_line(round(record.created * 1e6), self._node, self.format(record))
+        )
 
 
 @contextmanager
-def node_log(name: str, file: BoundedLogFile | None) -> Generator[None]:
+def configure_logging(name: str, file: BoundedLogFile | None) -> Generator[None]:
     """Configure `LOG` to print warnings to standard error, and to write all entries to `file`."""
     stderr_handler = logging.StreamHandler(sys.stderr)
     stderr_handler.setLevel(logging.WARNING)
@@ -244,7 +246,7 @@ def _describe_fact(fact: Fact) -> str:
             location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
             return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
-            return f"refuted a report from {accuser} that this node was {was.word}"
+            return f"refuted a report from {accuser} that this node was {was.label}"
         case PersistFailed(reason):
             return f"a disk write failed: {reason}"
         case RecordCorrupted(what=what, count=count):

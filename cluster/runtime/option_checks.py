@@ -9,8 +9,8 @@ from cluster.config import ArchitectureConfig, ArchitectureName
 from cluster.runtime.options import (
     PARTITIONS_MAX,
     REPLICAS_MAX,
+    InvalidOptionsError,
     NodeOptions,
-    WrongCallError,
 )
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")
 
 
 def build_config(options: NodeOptions) -> Config:
-    """Validate the options and return the node's configuration, or raise `WrongCallError`."""
+    """Validate the options and return the node's configuration, or raise `InvalidOptionsError`."""
     from msgspec.structs import replace
 
     from cluster.config import PROFILES
@@ -32,27 +32,31 @@ def build_config(options: NodeOptions) -> Config:
                 "Use at most 64 letters, digits, dots, hyphens and underscores, starting with "
                 "a letter or digit"
             )
-            raise WrongCallError(f"invalid {option} {name!r}. {advice}.", kind="bad-name")
+            raise InvalidOptionsError(f"invalid {option} {name!r}. {advice}.", kind="bad-name")
     profile = next((p for p in PROFILES.values() if p.profile == options.profile), None)
     if profile is None:
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"unknown profile {options.profile!r}. Use demo or lan.", kind="bad-profile"
         )
     count = options.partitions
     if not 1 <= count <= PARTITIONS_MAX or count & (count - 1):
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"--partitions must be a power of two between 1 and {PARTITIONS_MAX}.",
             kind="bad-partitions",
         )
     if not 1 <= options.replicas <= REPLICAS_MAX:
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"--replicas must be between 1 and {REPLICAS_MAX}.", kind="bad-replicas"
         )
-    _check_bind("--gossip", options.gossip, public=options.public or bool(options.secret_file))
-    _check_bind("--http", options.window, public=options.public or bool(options.token_file))
+    _check_bind_address(
+        "--gossip", options.gossip, allow_public=options.public or bool(options.secret_file)
+    )
+    _check_bind_address(
+        "--http", options.window, allow_public=options.public or bool(options.token_file)
+    )
     _check_remote_addresses(options)
     if bool(options.tls_cert) != bool(options.tls_key):
-        raise WrongCallError(
+        raise InvalidOptionsError(
             "--tls-cert and --tls-key must be used together.", kind="incomplete-tls"
         )
     architecture = _build_architecture(options)
@@ -71,47 +75,51 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
     kind, founders = options.architecture, options.founders
     if kind not in get_args(ArchitectureName):
         names = ", ".join(get_args(ArchitectureName))
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"unknown architecture {kind!r}. Choose from: {names}.", kind="bad-architecture"
         )
     if kind != "masterless" and not founders:
         advice = "List the same initial members on every node, for example --founders n1,n2,n3"
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"--architecture {kind} requires --founders. {advice}.", kind="no-founders"
         )
     if invalid := [name for name in founders if not NAME.match(name)]:
-        raise WrongCallError(f"invalid node name {invalid[0]!r} in --founders.", kind="bad-name")
+        raise InvalidOptionsError(
+            f"invalid node name {invalid[0]!r} in --founders.", kind="bad-name"
+        )
     if len(set(founders)) != len(founders):
-        raise WrongCallError(
+        raise InvalidOptionsError(
             "--founders lists the same node more than once.", kind="duplicate-founder"
         )
     if options.restored and kind != "majority":
-        raise WrongCallError(
+        raise InvalidOptionsError(
             "--restored requires --architecture majority. To replace one node's disk, start the node "
             "with an empty --data.",
             kind="restored-without-majority",
         )
     if options.queue < 0:
-        raise WrongCallError("--queue must not be negative. Use 0 for no limit.", kind="bad-queue")
+        raise InvalidOptionsError(
+            "--queue must not be negative. Use 0 for no limit.", kind="bad-queue"
+        )
     return ArchitectureConfig(
         kind=cast("ArchitectureName", kind), founders=founders, queue_max=options.queue
     )
 
 
-def _check_bind(option: str, address: str, *, public: bool) -> None:
+def _check_bind_address(option: str, address: str, *, allow_public: bool) -> None:
     from cluster.runtime.network.addresses import is_loopback, parse_address, resolve_address
 
     endpoint = parse_address(resolve_address(address) or "")
     if endpoint is None:
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"invalid {option} address {address}. Use HOST:PORT, with an address of this "
             "machine and a port up to 65535.",
             kind="bad-address",
         )
-    if not public and not is_loopback(endpoint[0]):
+    if not allow_public and not is_loopback(endpoint[0]):
         file = "--secret-file" if option == "--gossip" else "--token-file"
         advice = f"Start every node with {file}, or add --public to allow unauthenticated access"
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"refusing to listen on {option} {address} without authentication. {advice}.",
             kind="unprotected-address",
         )
@@ -131,13 +139,13 @@ def _check_remote_addresses(options: NodeOptions) -> None:
     for option, address in addresses:
         endpoint = split_host_port(address)
         if address and (endpoint is None or (option == "--join" and not endpoint[1])):
-            raise WrongCallError(
+            raise InvalidOptionsError(
                 f"invalid {option} address {address}. Use the form HOST:PORT.", kind="bad-address"
             )
     advertised = options.advertise or options.gossip
     if is_wildcard((split_host_port(advertised) or ("", 0))[0]):
         advice = "Use --advertise HOST:PORT to specify an address that other nodes can connect to"
-        raise WrongCallError(
+        raise InvalidOptionsError(
             f"cannot advertise the wildcard address {advertised}. {advice}.",
             kind="wildcard-address",
         )

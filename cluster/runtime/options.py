@@ -53,7 +53,7 @@ class NodeOptions(Struct, frozen=True):
     restored: bool = False
 
 
-class WrongCallError(ClassifiedError[str]):
+class InvalidOptionsError(ClassifiedError[str]):
     """Raised when the node's command-line options are invalid.
 
     If an option names an unusable secret file or rooms file, this error takes its `kind` from the

@@ -13,6 +13,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from msgspec import Struct
 
+from cluster.errors import ExitStatus
 from cluster.values.members import Address, NodeId
 
 GC_THRESHOLDS: Final = (20_000, 20, 100)
@@ -32,7 +33,7 @@ _PR_SET_PDEATHSIG: Final = 1
 T = TypeVar("T")
 
 
-class Ready(Struct, frozen=True):
+class StartedNode(Struct, frozen=True):
     """The JSON line that a node prints once its sockets are bound and its store is open."""
 
     name: NodeId
@@ -47,7 +48,7 @@ class NodeFailure(Struct, frozen=True):
     """The line that a node with `--json-errors` prints if it cannot start or has to stop."""
 
     error: str
-    """The kind of the `WrongCallError`, `BindError` or `StoreError`, or a `HaltKind`."""
+    """The kind of the `InvalidOptionsError`, `BindError` or `StoreError`, or a `HaltKind`."""
     detail: str
 
 
@@ -55,7 +56,7 @@ NO_CERTIFICATES: Final = {"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": os.devnul
 """Environment variables that prevent OpenSSL from loading any CA certificates."""
 
 
-def prepare_fast_imports() -> None:
+def disable_gc_and_ca_loading() -> None:
     """Disable garbage collection and CA certificate loading to speed up a node's imports.
 
     This saves a measured fifth of the startup time and 2 MB. `ShutdownRequests` enables the
@@ -167,7 +168,7 @@ class ShutdownRequests:
         """Stop the node after an uncaught exception, unless the exception affects only the network.
 
         An `OSError` is harmless. So is an error for which the event loop closes one connection,
-        because `Driver.feed` catches every exception that interrupts a change of the node's state.
+        because `Driver.handle_inputs` catches every exception that interrupts a change of the node's state.
         """
         error = context.get("exception")
         if error is None or isinstance(error, OSError):
@@ -200,17 +201,17 @@ class ShutdownRequests:
             self.reason.set_result(reason)
 
 
-class Child(Protocol):
+class ChildProcess(Protocol):
     """The interface of a child process, as provided by `asyncio.subprocess.Process`."""
 
     @property
     def pid(self) -> int: ...
     @property
     def returncode(self) -> int | None: ...
-    async def wait(self) -> int: ...
+    async def wait(self) -> ExitStatus: ...
 
 
-def send_signal(process: Child, number: int) -> None:
+def send_signal(process: ChildProcess, signal_number: int) -> None:
     """Send a signal to a child process unless it has already exited.
 
     `Process.send_signal` and `Process.kill` can reap the child before asyncio's watcher does. The
@@ -218,12 +219,12 @@ def send_signal(process: Child, number: int) -> None:
     """
     if process.returncode is None:
         try:
-            os.kill(process.pid, number)
+            os.kill(process.pid, signal_number)
         except ProcessLookupError:
             pass  # The process has just exited, and the watcher will report it.
 
 
-async def kill_child(process: Child) -> None:
+async def kill_child(process: ChildProcess) -> None:
     """Kill a child process if it is still running, and wait for it to exit."""
     send_signal(process, signal.SIGKILL)
     await process.wait()

@@ -15,14 +15,14 @@ accepts. The default on macOS is 256.
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 
 
-def lower_soft_limit(limit: int, value: int) -> None:
+def lower_soft_limit(resource_id: int, value: int) -> None:
     """Lower a soft limit to `value` if the system allows it. macOS rejects limits on memory."""
     import resource  # The tutorial imports this module in a browser, which lacks `resource`.
 
     with suppress(OSError, ValueError):
-        soft, hard = resource.getrlimit(limit)
+        soft, hard = resource.getrlimit(resource_id)
         if soft == resource.RLIM_INFINITY or soft > value:
-            resource.setrlimit(limit, (value, hard))
+            resource.setrlimit(resource_id, (value, hard))
 
 
 def raise_open_file_limit() -> None:

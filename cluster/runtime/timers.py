@@ -11,6 +11,7 @@ from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.inputs import (
     TimerKey,
 )
@@ -20,8 +21,8 @@ STALE_SLACK: Final = 256
 
 
 class Timers:
-    def __init__(self, fire: Callable[[TimerKey, int], None]) -> None:
-        self._fire = fire
+    def __init__(self, on_timer: Callable[[TimerKey, int], None]) -> None:
+        self._fire = on_timer
         self._loop = asyncio.get_running_loop()
         self._due: dict[TimerKey, int] = {}
         self._heap: list[tuple[int, TimerKey]] = []
@@ -35,7 +36,7 @@ class Timers:
         """
         return len(self._heap)
 
-    def set(self, timer: TimerKey, due: int) -> None:
+    def set(self, timer: TimerKey, due: TimeUs) -> None:
         self._due[timer] = due
         heappush(self._heap, (due, timer))
         if self._wake is None or due < self._wake_at:
@@ -54,7 +55,7 @@ class Timers:
             self._wake.cancel()
             self._wake = None
 
-    def _schedule_wakeup(self, due: int) -> None:
+    def _schedule_wakeup(self, due: TimeUs) -> None:
         if self._wake is not None:
             self._wake.cancel()
         self._wake_at = due

@@ -16,13 +16,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, DurationUs
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.node import Node
 from cluster.sim.simulator import World
-from cluster.store.ring import build_layout, partition_of
+from cluster.store.ring import build_architecture_ring, partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions, fingerprint
 
@@ -38,14 +38,14 @@ class NotReachedError(Exception):
     """The simulated cluster did not reach the expected state in time."""
 
 
-class TimedAnswer(Struct, frozen=True):
+class TimedResponse(Struct, frozen=True):
     """The response to one request and its latency. The response is None if the node died first."""
 
     response: Response
     took_us: int
 
     @property
-    def written(self) -> bool:
+    def is_write_ack(self) -> bool:
         """Whether a write was acknowledged."""
         return isinstance(self.response, WriteResponse) and self.response.outcome == "ok"
 
@@ -65,13 +65,13 @@ class SimulatedCluster:
     whether they have converged.
     """
 
-    def __init__(self, world: World, expected: list[str] | None = None) -> None:
-        """Wrap a simulation. `expected` lists the nodes that should be running.
+    def __init__(self, world: World, expected_nodes: list[str] | None = None) -> None:
+        """Wrap a simulation. `expected_nodes` lists the nodes that should be running.
 
         The list is shared and not copied, so a fault injector can keep it up to date.
         """
         self.world = world
-        self.expected: list[str] = [] if expected is None else expected
+        self.expected: list[str] = [] if expected_nodes is None else expected_nodes
 
     # --- nodes ---------------------------------------------------------------------------------
 
@@ -102,16 +102,16 @@ class SimulatedCluster:
         assert node is not None, f"{name} is not running"
         return node
 
-    def running(self) -> list[Node]:
+    def running_nodes(self) -> list[Node]:
         """Return the expected nodes that are currently running."""
         host = self.world.host
         return [node for name in self.expected if (node := host(name).node) is not None]
 
     # --- convergence checks ---------------------------------------------------------------------
 
-    def agreed(self) -> bool:
+    def views_agree(self) -> bool:
         """Return whether all expected nodes are running and agree on the membership and the ring."""
-        nodes = self.running()
+        nodes = self.running_nodes()
         if not nodes or len(nodes) != len(self.expected):
             return False
         view, ring = nodes[0].members.digest(), nodes[0].placement.ring
@@ -121,37 +121,39 @@ class SimulatedCluster:
                 return False
         config = self.world.config
         names = tuple(node.name for node in nodes)
-        return ring.members == build_layout(config.architecture, config.ring, names).members
+        return (
+            ring.members == build_architecture_ring(config.architecture, config.ring, names).members
+        )
 
     def has_one_master(self) -> bool:
         """Return whether the nodes agree on a single master. In a masterless cluster, return
         whether no node acts as master.
         """
-        rules = [node.policy.rule() for node in self.running()]
+        rules = [node.policy.rule() for node in self.running_nodes()]
         followed = {rule.master for rule in rules if rule.master}
         expected_masters = 0 if self.world.config.architecture.kind == "masterless" else 1
         return sum(rule.leads for rule in rules) == len(followed) == expected_masters
 
     def transfers_finished(self) -> bool:
         """Return whether all partition transfers have finished."""
-        return not any(node.transfers.receiving for node in self.running())
+        return not any(node.transfers.receiving for node in self.running_nodes())
 
-    def settled(self) -> bool:
+    def has_converged(self) -> bool:
         """Return whether the nodes agree on the ring and all partition transfers have finished."""
-        return self.agreed() and self.transfers_finished()
+        return self.views_agree() and self.transfers_finished()
 
     def hints_delivered(self) -> bool:
         """Return whether no node has a pending hint, either in memory or on disk."""
         return not any(
             node.hints.counts_by_target() or self.world.hosts[node.name].disk.durable.hints
-            for node in self.running()
+            for node in self.running_nodes()
         )
 
     def stored_versions(self, key: bytes) -> dict[NodeId, Versions | None]:
         """Return the versions of a key that are on disk, for each node that should store a replica
         of the key.
         """
-        ring = self.running()[0].placement.ring
+        ring = self.running_nodes()[0].placement.ring
         partition = partition_of(key, ring.partitions)
         hosts = self.world.hosts
         records = {name: hosts[name].disk.record(partition, key) for name in ring.owners[partition]}
@@ -178,7 +180,7 @@ class SimulatedCluster:
         within_us: int,
         what: str,
         poll_us: int = POLL_INTERVAL_US,
-    ) -> int:
+    ) -> DurationUs:
         """Run the simulation until the condition is true, and return the elapsed microseconds.
 
         Raise `NotReachedError` after `within_us`.
@@ -197,7 +199,7 @@ class SimulatedCluster:
         requests: Iterable[tuple[str, Request]],
         concurrency: int = CONCURRENT_REQUESTS,
         progress: Callable[[int], None] | None = None,
-    ) -> list[TimedAnswer]:
+    ) -> list[TimedResponse]:
         """Send requests, `concurrency` at a time, and return the responses in request order.
 
         `progress` is called with the number of responses so far. Raise `NotReachedError` if no
@@ -205,7 +207,7 @@ class SimulatedCluster:
         """
         world = self.world
         pending: Iterator[tuple[int, tuple[str, Request]]] = enumerate(requests)
-        responses: dict[int, TimedAnswer] = {}
+        responses: dict[int, TimedResponse] = {}
         sent = 0
 
         def send_next() -> None:
@@ -217,7 +219,7 @@ class SimulatedCluster:
             sent, started_at = sent + 1, world.now
 
             def on_response(response: Response) -> None:
-                responses[number] = TimedAnswer(response, world.now - started_at)
+                responses[number] = TimedResponse(response, world.now - started_at)
                 if progress is not None:
                     progress(len(responses))
                 send_next()
@@ -228,6 +230,8 @@ class SimulatedCluster:
             send_next()
         while len(responses) < sent:
             before = len(responses)
-            if not world.until(lambda before=before: len(responses) > before, RESPONSE_TIMEOUT_US):
+            if not world.run_until(
+                lambda before=before: len(responses) > before, RESPONSE_TIMEOUT_US
+            ):
                 raise NotReachedError(f"no response within {RESPONSE_TIMEOUT_US / SECOND:g} s")
         return [responses[number] for number in sorted(responses)]

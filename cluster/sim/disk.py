@@ -137,7 +137,7 @@ class Disk:
         copy._corrupt = set(self._corrupt)
         return copy
 
-    def corrupt_record(self, partition: int, key: bytes) -> bool:
+    def try_corrupt_record(self, partition: int, key: bytes) -> bool:
         """Corrupt one durable record. Return False if the record doesn't exist."""
         if key not in self.durable.records.get(partition, {}):
             return False
@@ -163,7 +163,7 @@ class Disk:
 
     # --- commits -------------------------------------------------------------------------------
 
-    def persist(self, persist: Persist) -> bool:
+    def enqueue_and_check_idle(self, persist: Persist) -> bool:
         """Queue writes for the next commit. Reads see the writes immediately. Return True if the
         disk was idle, in which case the caller must start a commit.
         """
@@ -171,7 +171,7 @@ class Disk:
         self._queued.append(persist)
         return not self._committing and len(self._queued) == 1
 
-    def begin_commit(self) -> bool:
+    def try_begin_commit(self) -> bool:
         """Start a commit of all queued writes. Return False if there are none."""
         self._committing, self._queued = self._queued, []
         return bool(self._committing)
@@ -195,7 +195,7 @@ class Disk:
         """Whether any writes are waiting for the next commit."""
         return bool(self._queued)
 
-    def is_writing(self, keys: list[bytes]) -> bool:
+    def has_pending_write(self, keys: list[bytes]) -> bool:
         """Return whether a commit is outstanding for one of these keys, or for a caller that only
         waits for earlier writes.
         """

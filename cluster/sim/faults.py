@@ -22,19 +22,19 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, TimeUs
 from cluster.effects import Response
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.inputs import ForgetCommand
 from cluster.sim.disk import SYNC_US, Disk
 from cluster.sim.network import LinkConditions
-from cluster.sim.options import WorldOptions
+from cluster.sim.options import SimOptions
 from cluster.sim.simulator import EPOCH_US, RandomStreams, World
 from cluster.values.faults import FAULTS, FaultKind, LastingFault
 from cluster.values.members import NodeId
 
 
-class Episode(Struct, frozen=True):
+class TimedFault(Struct, frozen=True):
     """One scheduled fault in a simulation. Its start time and duration are in microseconds, and the
     start is relative to the beginning of fault injection.
     """
@@ -67,12 +67,12 @@ class Episode(Struct, frozen=True):
         return f"{self.number:4} {span}  {self.kind} {self.subject}{peers}{amount}"
 
 
-def node_names(nodes: int) -> list[str]:
-    """Return the names n1, n2 and so on for a cluster of `nodes` nodes."""
-    return [f"n{index}" for index in range(1, nodes + 1)]
+def node_names(count: int) -> list[str]:
+    """Return the names n1, n2 and so on for a cluster of `count` nodes."""
+    return [f"n{index}" for index in range(1, count + 1)]
 
 
-def nodes_allowed_to_lose_data(options: WorldOptions) -> tuple[str, ...]:
+def nodes_allowed_to_lose_data(options: SimOptions) -> tuple[str, ...]:
     """Choose the nodes that are allowed to lose data in this simulation. There is one fewer of them
     than the write quorum, so at least one replica of every write survives.
     """
@@ -83,30 +83,30 @@ def nodes_allowed_to_lose_data(options: WorldOptions) -> tuple[str, ...]:
 
 # --- choosing targets and parameters -----------------------------------------------------------------
 
-Drawn = tuple[str, tuple[str, ...], int]
+FaultArgs = tuple[str, tuple[str, ...], int]
 """A fault's (subject, peers, amount). An empty subject means that no node is eligible."""
-_ArgumentChooser = Callable[[WorldOptions, Random, int], Drawn]
+_ArgumentChooser = Callable[[SimOptions, Random, int], FaultArgs]
 
 
-def random_node(options: WorldOptions, rng: Random) -> str:
+def random_node(options: SimOptions, rng: Random) -> str:
     return rng.choice(node_names(options.nodes))
 
 
-def _random_kill_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_kill_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
-def _random_node_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_node_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     return random_node(options, rng), (), 0
 
 
-def _random_partition_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_partition_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     all_names = node_names(options.nodes)
     side = sorted(rng.sample(all_names, rng.randint(1, options.nodes - 1)))
     return side[0], tuple(side[1:]), 0
 
 
-def _random_cut_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_cut_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     a, b = rng.sample(node_names(options.nodes), 2)
     return a, (b,), int(rng.random() < 0.4)
 
@@ -116,19 +116,19 @@ def _random_amount_chooser(low: int, high: int, unit: int = 1) -> _ArgumentChoos
     return lambda options, rng, _: (random_node(options, rng), (), rng.randint(low, high) * unit)
 
 
-def _random_data_loss_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_data_loss_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     candidates = nodes_allowed_to_lose_data(options)
     roll = rng.random()
     return (candidates[int(roll * len(candidates))] if candidates else ""), (), 0
 
 
-def _random_corruption_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    subject, peers, _ = _random_data_loss_args(options, rng, _next_node)
+def _random_corruption_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
+    subject, peers, _ = _random_data_loss_args(options, rng, _new_node_id)
     return subject, peers, rng.randint(1, 5)
 
 
-def _new_node_args(_options: WorldOptions, _rng: Random, next_node: int) -> Drawn:
-    return f"n{next_node}", (), 0
+def _join_fault_args(_options: SimOptions, _rng: Random, new_node_id: int) -> FaultArgs:
+    return f"n{new_node_id}", (), 0
 
 
 # --- injecting and healing faults --------------------------------------------------------------------
@@ -159,11 +159,11 @@ class FaultEpisodeInjector:
     incident analysis treats simulated and real faults alike.
     """
 
-    def __init__(self, world: World, episodes: tuple[Episode, ...]) -> None:
+    def __init__(self, world: World, episodes: tuple[TimedFault, ...]) -> None:
         self._world = world
         self._episodes = episodes
         self._rng = world.random.stream("hand")  # Renaming it would change every seed's result.
-        self._active: dict[int, Episode] = {}
+        self._active: dict[int, TimedFault] = {}
         self._down: dict[str, set[int]] = {}
         self.losses: list[DiskLoss] = []
         self.expected: list[str] = []
@@ -172,7 +172,7 @@ class FaultEpisodeInjector:
         """
         self._leaving: list[str] = []
         """The expected nodes that are leaving permanently."""
-        self.begun: list[tuple[int, Episode]] = []
+        self.begun: list[tuple[int, TimedFault]] = []
         """The simulated start time of each episode that has started."""
         self._previous_epochs: dict[str, int] = {}
         """The last boot epoch of each node's disk before it was wiped or replaced."""
@@ -193,7 +193,7 @@ class FaultEpisodeInjector:
             self._world.start(name, () if name == nodes[0] else (nodes[0],))
             self._emit_process_state(name, "running")
 
-    def set_episodes(self, episodes: tuple[Episode, ...]) -> None:
+    def set_episodes(self, episodes: tuple[TimedFault, ...]) -> None:
         """Replace the list of faults to inject. Call this before `schedule_episodes`."""
         self._episodes = episodes
 
@@ -201,7 +201,7 @@ class FaultEpisodeInjector:
         """Schedule the injection of all faults. Their start times are counted from now."""
         start = self._world.now
         for episode in self._episodes:
-            self._world.at(start + episode.at, lambda e=episode: self.begin(e))
+            self._world.at(start + episode.at, lambda e=episode: self.inject(e))
         self._world.after(REVIVE_US, self._restart_exited_nodes)
 
     def heal(self) -> None:
@@ -214,7 +214,7 @@ class FaultEpisodeInjector:
         conditions = self._world.network.conditions
         self._world.network.conditions = LinkConditions(latency_us=conditions.latency_us)
 
-    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
+    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, TimedFault]]:
         """Return the node kills that happened while no other fault was active, each with its time.
 
         No other fault may be active from `settled_us` before the kill until `within_us` after it.
@@ -251,11 +251,11 @@ class FaultEpisodeInjector:
             if host.node is None and not self._down.get(name):
                 if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
                     self._erase_disk(name, "forget")
-                self._start(name)
+                self._start_node(name)
 
     # --- episodes ------------------------------------------------------------------------------
 
-    def begin(self, episode: Episode) -> None:
+    def inject(self, episode: TimedFault) -> None:
         """Inject a fault now. If its duration is 0, the fault stays active until `end` is called."""
         if self._finished:
             return
@@ -263,22 +263,22 @@ class FaultEpisodeInjector:
         self.begun.append((self._world.now, episode))
         SIMULATED_FAULTS[episode.kind].begin(self, episode)
         if episode.duration_us:
-            self._world.after(episode.duration_us, partial(self.end, episode.number))
+            self._world.after(episode.duration_us, partial(self.try_heal_fault, episode.number))
 
-    def end(self, number: int) -> bool:
+    def try_heal_fault(self, fault_id: int) -> bool:
         """Heal the fault with the given number. Return False if that fault is no longer active."""
-        episode = self._active.pop(number, None)
+        episode = self._active.pop(fault_id, None)
         if episode is not None:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
         return episode is not None
 
-    def active_episodes(self) -> tuple[Episode, ...]:
+    def active_episodes(self) -> tuple[TimedFault, ...]:
         """Return the active faults, in the order in which they started."""
         return tuple(self._active.values())
 
     # --- processes -----------------------------------------------------------------------------
 
-    def kill(self, episode: Episode) -> None:
+    def kill(self, episode: TimedFault) -> None:
         """Kill the node that the fault targets. A nonzero `episode.amount` simulates a power
         failure of its machine.
         """
@@ -289,7 +289,7 @@ class FaultEpisodeInjector:
             self._world.kill(name, silent=episode.kind == "kill" and bool(episode.amount))
             self._emit_process_state(name, "gone")
 
-    def wipe(self, episode: Episode) -> None:
+    def wipe(self, episode: TimedFault) -> None:
         """Kill the node that the fault targets, and erase its disk."""
         self.kill(episode)
         self._erase_disk(episode.subject, "wipe")
@@ -299,10 +299,10 @@ class FaultEpisodeInjector:
         self._previous_epochs[name] = max(lost_epoch, self._previous_epochs.get(name, 0))
         self._world.wipe_disk(name)
         self._restored.pop(name, None)
-        self._update_disk(name)
+        self._apply_disk_faults(name)
         self._record_data_loss(name, cause)
 
-    def back_up_disk(self, episode: Episode) -> None:
+    def back_up_disk(self, episode: TimedFault) -> None:
         """Take a backup of the node's disk now. After `episode.amount` microseconds, kill the node
         and restore the backup.
         """
@@ -310,7 +310,7 @@ class FaultEpisodeInjector:
         self._down.setdefault(episode.subject, set())
         self._world.after(episode.amount, lambda: self._restore_backup(episode, backup))
 
-    def _restore_backup(self, episode: Episode, backup: Disk) -> None:
+    def _restore_backup(self, episode: TimedFault, backup: Disk) -> None:
         if episode.number not in self._active:
             return
         self.kill(episode)
@@ -318,12 +318,12 @@ class FaultEpisodeInjector:
         host = self._world.host(name)
         self._previous_epochs[name] = max(host.disk.epoch, self._previous_epochs.get(name, 0))
         host.disk = backup
-        self._update_disk(name)
+        self._apply_disk_faults(name)
         self._record_data_loss(name, episode.kind)
         if episode.kind == "restore":
             self._restored[name] = backup.commits
 
-    def misconfigure(self, episode: Episode) -> None:
+    def misconfigure(self, episode: TimedFault) -> None:
         """Restart the node with a wrong list of founding members, taken from `episode.peers`."""
         config = self._world.config
         architecture = replace(config.architecture, founders=episode.peers)
@@ -331,13 +331,13 @@ class FaultEpisodeInjector:
         self.kill(episode)
         self.start_member(episode)
 
-    def restore_founders(self, episode: Episode) -> None:
+    def undo_misconfiguration(self, episode: TimedFault) -> None:
         """Restart a misconfigured node with the correct list of founding members."""
         self._world.host(episode.subject).config = None
         self.kill(episode)
         self.restart(episode)
 
-    def start_member(self, episode: Episode) -> None:
+    def start_member(self, episode: TimedFault) -> None:
         """Start a node, possibly for the first time, and add it to the nodes that should be
         running.
         """
@@ -345,7 +345,7 @@ class FaultEpisodeInjector:
             self.expected.append(episode.subject)
         self.restart(episode)
 
-    def forget(self, episode: Episode) -> None:
+    def kill_and_remove_node(self, episode: TimedFault) -> None:
         """Kill the node that the fault targets, and ask the other nodes to remove it from the
         cluster permanently.
 
@@ -353,9 +353,9 @@ class FaultEpisodeInjector:
         disk.
         """
         self.kill(episode)
-        self._request_forget(episode)
+        self._request_node_removal(episode)
 
-    def _request_forget(self, episode: Episode) -> None:
+    def _request_node_removal(self, episode: TimedFault) -> None:
         world, name = self._world, NodeId(episode.subject)
         if episode.number not in self._active or world.host(name).node is not None:
             return
@@ -363,7 +363,7 @@ class FaultEpisodeInjector:
         if others:
             recipient = self._rng.choice(others)
             world.ask(recipient, ForgetCommand((name,)), partial(self._on_forget_response, name))
-        world.after(REVIVE_US, lambda: self._request_forget(episode))
+        world.after(REVIVE_US, lambda: self._request_node_removal(episode))
 
     def _on_forget_response(self, name: str, response: Response | None) -> None:
         """Handle the response to a `forget` command, which permanently removes a node. If no
@@ -373,27 +373,27 @@ class FaultEpisodeInjector:
         if response is None:
             self._record_data_loss(name, "forget")
 
-    def leave(self, episode: Episode) -> None:
+    def leave(self, episode: TimedFault) -> None:
         self._keep_node_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
             self._emit_injected("leave", name)
             self._world.leave(name)
 
-    def _keep_node_down(self, episode: Episode) -> None:
+    def _keep_node_down(self, episode: TimedFault) -> None:
         self._down.setdefault(episode.subject, set()).add(episode.number)
 
-    def restart(self, episode: Episode) -> None:
+    def restart(self, episode: TimedFault) -> None:
         """Restart a node at the end of a fault. The node stays down if another active fault also
         requires that.
         """
         name = episode.subject
         self._down[name].discard(episode.number)
         if not self._down[name] and self._world.host(name).node is None:
-            self._start(name)
+            self._start_node(name)
         self._emit_healed("leave" if episode.kind == "leave" else "kill", name)
 
-    def _start(self, name: str) -> None:
+    def _start_node(self, name: str) -> None:
         host, now = self._world.host(name), self._world.now
         behind = self._previous_epochs.get(name, 0) - (now + host.clock.offset_us) // EPOCH_US
         if not host.disk.epoch and behind >= 0:
@@ -407,38 +407,38 @@ class FaultEpisodeInjector:
         if is_outdated and self._world.config.architecture.kind == "majority":
             # An operator passes `--restored` after a node rejects its data directory as outdated.
             self._restored[name] = host.disk.commits
-        self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
+        self._world.start(name, others, from_backup=self._restored.get(name) == host.disk.commits)
         if host.node is not None:  # A node can refuse to start.
             self._emit_process_state(name, "running")
-        self._update_pause(name)
+        self._apply_pause_faults(name)
 
     def _start_if_down(self, name: str) -> None:
         if self._world.host(name).node is None and not self._down.get(name):
-            self._start(name)
+            self._start_node(name)
 
-    def join(self, episode: Episode) -> None:
+    def join(self, episode: TimedFault) -> None:
         if episode.subject not in self.expected:
             self.expected.append(episode.subject)
-            self._start(episode.subject)
+            self._start_node(episode.subject)
 
-    def remove_joined_node(self, episode: Episode) -> None:
+    def remove_joined_node(self, episode: TimedFault) -> None:
         """Undo a `join` fault by asking the added node to leave the cluster permanently."""
         name = episode.subject
         if not self._finished and name not in self._leaving and self._world.host(name).running:
             self._leaving.append(name)
             self._world.leave(name)
 
-    def pause(self, episode: Episode) -> None:
+    def pause(self, episode: TimedFault) -> None:
         if self._world.host(episode.subject).running:
             self._emit_injected("pause", episode.subject)
-        self._update_pause(episode.subject)
+        self._apply_pause_faults(episode.subject)
 
-    def resume(self, episode: Episode) -> None:
+    def resume(self, episode: TimedFault) -> None:
         """Resume the paused node, unless another active fault requires it to stay paused."""
-        self._update_pause(episode.subject)
+        self._apply_pause_faults(episode.subject)
         self._emit_healed("pause", episode.subject)
 
-    def _update_pause(self, name: str) -> None:
+    def _apply_pause_faults(self, name: str) -> None:
         host = self._world.host(name)
         should_pause = any(e.kind == "pause" and e.subject == name for e in self._active.values())
         if host.node is None or should_pause == host.paused:
@@ -451,18 +451,18 @@ class FaultEpisodeInjector:
 
     # --- links, disks, clocks ------------------------------------------------------------------
 
-    def inject_link_fault(self, episode: Episode) -> None:
+    def inject_link_fault(self, episode: TimedFault) -> None:
         """Inject a network fault: a cut link, a partition, a delay or packet loss."""
         direction = "out" if episode.kind == "cut" and not episode.amount else "both"
-        subject, peers = NodeId(episode.subject), self._peers(episode)
+        subject, peers = NodeId(episode.subject), self._affected_peers(episode)
         self._world.emit(FaultInjected(episode.kind, subject, peers, direction=direction))
-        self.update_links()
+        self.apply_link_faults()
 
-    def heal_link_fault(self, episode: Episode) -> None:
-        self.update_links()
-        self._emit_healed(episode.kind, episode.subject, self._peers(episode))
+    def heal_link_fault(self, episode: TimedFault) -> None:
+        self.apply_link_faults()
+        self._emit_healed(episode.kind, episode.subject, self._affected_peers(episode))
 
-    def _peers(self, episode: Episode) -> tuple[NodeId, ...]:
+    def _affected_peers(self, episode: TimedFault) -> tuple[NodeId, ...]:
         """Return the peers to list in the event that reports a fault. For a network partition,
         these are the nodes on the other side.
         """
@@ -471,35 +471,35 @@ class FaultEpisodeInjector:
         side = {episode.subject, *episode.peers}
         return tuple(name for name in self._world.hosts if name not in side)
 
-    def inject_disk_fault(self, episode: Episode) -> None:
+    def inject_disk_fault(self, episode: TimedFault) -> None:
         """Simulate a full or slow disk on the node that the fault targets."""
         self._emit_injected(episode.kind, episode.subject)
-        self._update_disk(episode.subject)
+        self._apply_disk_faults(episode.subject)
 
-    def heal_disk_fault(self, episode: Episode) -> None:
-        self._update_disk(episode.subject)
+    def heal_disk_fault(self, episode: TimedFault) -> None:
+        self._apply_disk_faults(episode.subject)
         self._emit_healed(episode.kind, episode.subject)
 
-    def skew_clock(self, episode: Episode) -> None:
+    def skew_clock(self, episode: TimedFault) -> None:
         """Apply a clock offset and drift to the node that the fault targets."""
         self._emit_injected("skew", episode.subject)
-        self._update_clock(episode.subject)
+        self._apply_clock_faults(episode.subject)
 
-    def heal_clock(self, episode: Episode) -> None:
+    def heal_clock(self, episode: TimedFault) -> None:
         """Remove an injected clock skew. The node sees the corrected time after its next restart."""
-        self._update_clock(episode.subject)
+        self._apply_clock_faults(episode.subject)
         self._emit_healed("skew", episode.subject)
 
-    def corrupt_records(self, episode: Episode) -> None:
+    def corrupt_records(self, episode: TimedFault) -> None:
         """Corrupt random records on the node's disk. They stay corrupt until they are rewritten."""
         disk = self._world.host(episode.subject).disk
         record_keys = disk.record_keys()
         for partition, key in self._rng.sample(record_keys, min(episode.amount, len(record_keys))):
-            if disk.corrupt_record(partition, key):
+            if disk.try_corrupt_record(partition, key):
                 self._record_data_loss(episode.subject, "rot", key)
         self._emit_injected("rot", episode.subject)
 
-    def update_links(self) -> None:
+    def apply_link_faults(self) -> None:
         """Recompute the state of all network links from the active faults."""
         network = self._world.network
         network.heal()
@@ -529,14 +529,14 @@ class FaultEpisodeInjector:
                         f"the link fault {unhandled!r} is not implemented in the simulator"
                     )
 
-    def _update_disk(self, name: str) -> None:
+    def _apply_disk_faults(self, name: str) -> None:
         episodes = [e for e in self._active.values() if e.subject == name]
         slow = max((e.amount for e in episodes if e.kind == "slow disk"), default=0)
         disk = self._world.host(name).disk
         disk.sync_us = (slow // 4, slow) if slow else SYNC_US
         disk.full = any(e.kind == "full disk" for e in episodes)
 
-    def _update_clock(self, name: str) -> None:
+    def _apply_clock_faults(self, name: str) -> None:
         episodes = [e for e in self._active.values() if e.subject == name and e.kind == "skew"]
         offset = episodes[-1].amount if episodes else 0
         drift = max(-5 * SECOND, min(offset, 5 * SECOND)) * DRIFT_PPM_MAX // (5 * SECOND)
@@ -547,7 +547,7 @@ class FaultEpisodeInjector:
     def _record_data_loss(self, name: str, cause: FaultKind, key: bytes = b"") -> None:
         self.losses.append(DiskLoss(NodeId(name), self._world.now, cause, key))
 
-    def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
+    def lost_since(self, node: NodeId, since: TimeUs, key: bytes) -> bool:
         """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
         return any(
             loss.node == node and loss.at >= since and loss.key in (b"", key)
@@ -570,11 +570,11 @@ class FaultHandlers(Struct, frozen=True):
 
     draw: _ArgumentChooser
     """Chooses the target and parameter. The third argument is the number for a new node's name."""
-    begin: Callable[[FaultEpisodeInjector, Episode], None]
-    end: Callable[[FaultEpisodeInjector, Episode], None]
+    begin: Callable[[FaultEpisodeInjector, TimedFault], None]
+    end: Callable[[FaultEpisodeInjector, TimedFault], None]
 
 
-def _no_heal(_injector: FaultEpisodeInjector, _episode: Episode) -> None:
+def _skip_healing(_injector: FaultEpisodeInjector, _episode: TimedFault) -> None:
     """Do nothing. This is the end action of a fault that cannot be healed."""
 
 
@@ -590,19 +590,21 @@ SIMULATED_FAULTS: Final[dict[LastingFault, FaultHandlers]] = {
     "loss": FaultHandlers(_random_amount_chooser(50, 900), *_LINK_ACTIONS),
     "delay": FaultHandlers(_random_amount_chooser(2, 400, MS), *_LINK_ACTIONS),
     "wipe": FaultHandlers(_random_data_loss_args, _Injector.wipe, _Injector.restart),
-    "rot": FaultHandlers(_random_corruption_args, _Injector.corrupt_records, _no_heal),
+    "rot": FaultHandlers(_random_corruption_args, _Injector.corrupt_records, _skip_healing),
     "slow disk": FaultHandlers(_random_amount_chooser(5, 400, MS), *_DISK_ACTIONS),
     "full disk": FaultHandlers(_random_node_args, *_DISK_ACTIONS),
     "skew": FaultHandlers(
         _random_amount_chooser(-5_000, 5_000, MS), _Injector.skew_clock, _Injector.heal_clock
     ),
-    "join": FaultHandlers(_new_node_args, _Injector.join, _Injector.remove_joined_node),
+    "join": FaultHandlers(_join_fault_args, _Injector.join, _Injector.remove_joined_node),
     "leave": FaultHandlers(_random_node_args, _Injector.leave, _Injector.restart),
-    "forget": FaultHandlers(_random_data_loss_args, _Injector.forget, _Injector.restart),
+    "forget": FaultHandlers(
+        _random_data_loss_args, _Injector.kill_and_remove_node, _Injector.restart
+    ),
     "late start": FaultHandlers(_random_node_args, _Injector.kill, _Injector.start_member),
     "restore": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
     "rollback": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
     "misconfigure": FaultHandlers(
-        _random_node_args, _Injector.misconfigure, _Injector.restore_founders
+        _random_node_args, _Injector.misconfigure, _Injector.undo_misconfiguration
     ),
 }

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.inputs import LinkClosed, Received
 from cluster.values.members import NodeId
 
@@ -99,9 +99,9 @@ class Network:
         side = {name: index for index, group in enumerate(groups) for name in group}
         self._cuts.update((a, b) for a in side for b in side if side[a] != side[b])
 
-    def set_link_delay(self, a: NodeId, b: NodeId, late_us: int) -> None:
-        """Delay all traffic from `a` to `b` by `late_us` microseconds."""
-        self._slow[a, b] = late_us
+    def set_link_delay(self, a: NodeId, b: NodeId, delay_us: int) -> None:
+        """Delay all traffic from `a` to `b` by `delay_us` microseconds."""
+        self._slow[a, b] = delay_us
 
     def set_link_loss(self, a: NodeId, b: NodeId, fraction: float) -> None:
         """Make the link from `a` to `b` drop this fraction of its packets. If the network's normal
@@ -140,7 +140,7 @@ class Network:
             return (due, now + self._sample_latency_us(link))
         return (due,)
 
-    def tcp_arrival_time(self, a: NodeId, b: NodeId, now: int) -> int:
+    def tcp_arrival_time(self, a: NodeId, b: NodeId, now: int) -> TimeUs:
         """Return the time at which a TCP packet from `a` arrives at `b`. Return 0 if the link is
         cut.
         """
@@ -182,7 +182,7 @@ DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
 
 
-class HungStreams:
+class StalledTcpLinks:
     """A model of TCP connections whose packets are silently dropped, for example by a firewall.
 
     TCP retransmits with exponential backoff, so after a short cut the data arrives late, along with
@@ -196,7 +196,7 @@ class HungStreams:
         self._closed: set[Link] = set()
         """Links whose connection timed out and has not been reestablished."""
 
-    def hold_back_packet(self, host: Host, target: Host, packet: Received) -> bool:
+    def try_hold_packet(self, host: Host, target: Host, packet: Received) -> bool:
         """Hold back a TCP packet that cannot be delivered yet, and return whether it was held. A
         packet is held if its link is cut, or if earlier packets are still waiting.
         """
@@ -216,22 +216,22 @@ class HungStreams:
         return True
 
     def _schedule_retransmit(
-        self, host: Host, target: Host, boots: tuple[int, int], after: int, deadline: int
+        self, host: Host, target: Host, boot_ids: tuple[int, int], delay_us: int, deadline: TimeUs
     ) -> None:
         """Schedule retransmissions with exponential backoff until they succeed or the link times
         out.
         """
         world, link = self._world, (host.name, target.name)
-        due = min(world.now + after, deadline)
+        due = min(world.now + delay_us, deadline)
 
         def retransmit() -> None:
-            if (host.boots, target.boots) != boots or host.node is None or target.node is None:
+            if (host.boots, target.boots) != boot_ids or host.node is None or target.node is None:
                 del self._waiting[link]
             elif link not in self._closed and world.can_communicate(host, target):
                 for packet in self._waiting.pop(link):
                     world.deliver(host, target, packet)
             elif world.now < deadline:
-                self._schedule_retransmit(host, target, boots, 2 * after, deadline)
+                self._schedule_retransmit(host, target, boot_ids, 2 * delay_us, deadline)
             else:
                 del self._waiting[link]
                 self._closed.add(link)

@@ -27,7 +27,7 @@ from cluster.config import (
 )
 from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import RandomStreams
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 
 # --- rooms, which use their own random stream so that they don't affect other options -----------------
 
@@ -46,7 +46,7 @@ class SimulatedRoom(Struct, frozen=True):
     """
 
     name: str
-    keep: Keep
+    keep: Durability
     closes: bool
 
     @property
@@ -73,7 +73,10 @@ class RoomWorkload(Struct, frozen=True):
         determines how its state is preserved.
         """
         rooms: list[SimulatedRoom] = []
-        special: dict[int, Keep] = {HEIR_ROOM_PERIOD - 2: "heir", HEIR_ROOM_PERIOD - 1: "memory"}
+        special: dict[int, Durability] = {
+            HEIR_ROOM_PERIOD - 2: "heir",
+            HEIR_ROOM_PERIOD - 1: "memory",
+        }
         for number in range(1, self.count + 1):
             retention = special.get(number % HEIR_ROOM_PERIOD, "checkpoint")
             closes = number % CLOSING_ROOM_PERIOD == CLOSING_ROOM_PERIOD - 1
@@ -102,7 +105,7 @@ class RoomWorkload(Struct, frozen=True):
 NO_ROOMS: Final = RoomWorkload()
 
 
-def draw_rooms(seed: int, count: int | None, *, nonempty: bool) -> RoomWorkload:
+def random_room_workload(seed: int, count: int | None, *, nonempty: bool) -> RoomWorkload:
     """Generate the parameters of the room workload from a random seed.
 
     `count` overrides the number of rooms. If `nonempty` is true, the randomly chosen number of rooms
@@ -125,7 +128,7 @@ def draw_rooms(seed: int, count: int | None, *, nonempty: bool) -> RoomWorkload:
 
 # --- simulation options
 
-FaultsName = Literal[
+FaultProfile = Literal[
     "calm",
     "kills",
     "pauses",
@@ -147,8 +150,8 @@ FaultsName = Literal[
     "hangs",
     "voters",
 ]
-NAMES: Final[tuple[FaultsName, ...]] = get_args(FaultsName)
-REPORTED_FAILURE_NODES: Final[dict[FaultsName, int]] = {
+NAMES: Final[tuple[FaultProfile, ...]] = get_args(FaultProfile)
+REPORTED_FAILURE_NODES: Final[dict[FaultProfile, int]] = {
     "vanish": 4,
     "multiply": 5,
     "forget": 5,
@@ -164,18 +167,18 @@ VOTER_NODES: Final = (3, 3, 5)
 """The cluster sizes that the `voters` schedule chooses from."""
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
-LOSSY_SCHEDULES: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
-PUBLIC_CLIENT_SCHEDULES: Final[frozenset[FaultsName]] = frozenset(
+LOSSY_SCHEDULES: Final[frozenset[FaultProfile]] = frozenset({"lossy", "hell"})
+PUBLIC_CLIENT_SCHEDULES: Final[frozenset[FaultProfile]] = frozenset(
     {"pauses", "hangs", "hell", "voters"}
 )
 """The schedules whose clients use the failover logic of the public client."""
 
 
-class WorldOptions(Struct, frozen=True):
+class SimOptions(Struct, frozen=True):
     """The options of one simulation. Times are in microseconds."""
 
     seed: int
-    faults: FaultsName
+    faults: FaultProfile
     nodes: int
     duration_us: int = msgspec.field(name="lasting_us")
     """Duration of the phase in which faults are injected."""
@@ -254,16 +257,16 @@ class WorldOptions(Struct, frozen=True):
         ]
 
 
-def draw_options(
+def options_from_seed(
     seed: int,
-    faults: FaultsName,
+    faults: FaultProfile,
     duration_us: int,
     nodes: int | None = None,
-    only: tuple[int, ...] | None = None,
+    only_fault_ids: tuple[int, ...] | None = None,
     rooms: int | None = None,
     *,
-    majority: bool = False,
-) -> WorldOptions:
+    use_majority: bool = False,
+) -> SimOptions:
     """Derive a simulation's options from its seed. The same arguments always give the same options.
 
     `nodes` and `rooms` override the randomly chosen numbers.
@@ -274,12 +277,12 @@ def draw_options(
     replicas, read_quorum, write_quorum = rng.choice(QUORUMS)
     if size < replicas + 2:  # Leave enough nodes to act as fallbacks.
         replicas, read_quorum, write_quorum = 3, 2, 2
-    options = WorldOptions(
+    options = SimOptions(
         seed=seed,
         faults=faults,
         nodes=size,
         duration_us=duration_us,
-        only=only,
+        only=only_fault_ids,
         replicas=replicas,
         read_quorum=read_quorum,
         write_quorum=write_quorum,
@@ -296,9 +299,9 @@ def draw_options(
         ),
         counters=rng.randint(1, 3),
         sets=rng.randint(1, 3),
-        rooms=draw_rooms(seed, rooms, nonempty=faults in REPORTED_FAILURE_NODES),
+        rooms=random_room_workload(seed, rooms, nonempty=faults in REPORTED_FAILURE_NODES),
     )
-    if faults != "voters" and not majority:
+    if faults != "voters" and not use_majority:
         return options
     size = nodes or rng.choice(VOTER_NODES)
     return replace(

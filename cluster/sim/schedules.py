@@ -15,19 +15,19 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND
-from cluster.sim.faults import SIMULATED_FAULTS, Episode, node_names, random_node
-from cluster.sim.options import FaultsName, WorldOptions
+from cluster.config import MS, SECOND, TimeUs
+from cluster.sim.faults import SIMULATED_FAULTS, TimedFault, node_names, random_node
+from cluster.sim.options import FaultProfile, SimOptions
 from cluster.sim.simulator import RandomStreams
 from cluster.sim.voter_schedule import generate_election_faults
 from cluster.values.faults import LastingFault
 
 
-def _full_outage_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _full_outage_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate outages that kill all nodes at once. Some nodes restart quickly, and the rest much
     later.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(2 * SECOND, 5 * SECOND)
     while at < options.duration_us:
         names = node_names(options.nodes)
@@ -35,7 +35,7 @@ def _full_outage_faults(options: WorldOptions, rng: Random) -> list[Episode]:
         downtime = rng.randint(3 * SECOND, 12 * SECOND)
         for name in names:
             lasts = rng.randint(100 * MS, SECOND) if name in early else downtime
-            episodes.append(Episode(0, "kill", at, lasts, name))
+            episodes.append(TimedFault(0, "kill", at, lasts, name))
         at += downtime + rng.randint(2 * SECOND, 5 * SECOND)
     return episodes
 
@@ -47,14 +47,14 @@ be negative.
 """
 
 
-def _clock_jump_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _clock_jump_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate faults that move a clock forward or backward by minutes to weeks, and pauses that
     simulate a suspended machine.
 
     A node reads the system clock only at startup, so the node is restarted after each clock change
     and after each correction.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(SECOND, 3 * SECOND)
     while at < options.duration_us:
         name = random_node(options, rng)
@@ -62,13 +62,13 @@ def _clock_jump_faults(options: WorldOptions, rng: Random) -> list[Episode]:
         step = int(min_step * (max_step / min_step) ** rng.random()) * rng.choice((-1, 1))
         skew_duration = rng.randint(4 * SECOND, 15 * SECOND)
         step = max(step, BACKWARD_STEP_MAX_US)
-        episodes.append(Episode(0, "skew", at, skew_duration, name, (), step))
+        episodes.append(TimedFault(0, "skew", at, skew_duration, name, (), step))
         for changed_at in (at, at + skew_duration):
             kill_at = changed_at + rng.randint(0, SECOND)
-            episodes.append(_episode("kill", kill_at, rng.randint(100 * MS, 3 * SECOND), name))
+            episodes.append(_make_fault("kill", kill_at, rng.randint(100 * MS, 3 * SECOND), name))
         pause_duration = rng.randint(SECOND, 10 * SECOND)
         pause_at = at + rng.randint(0, skew_duration)
-        episodes.append(_episode("pause", pause_at, pause_duration, random_node(options, rng)))
+        episodes.append(_make_fault("pause", pause_at, pause_duration, random_node(options, rng)))
         at += rng.randint(2 * SECOND, 8 * SECOND)
     return episodes
 
@@ -95,81 +95,83 @@ class ReportedFailure(Struct, frozen=True):
     reports: tuple[str, ...]
     summary: str
     """Summary of the reported failure."""
-    draw: Callable[[WorldOptions, Random], list[Episode]]
+    draw: Callable[[SimOptions, Random], list[TimedFault]]
 
 
-def _episode(kind: LastingFault, at: int, duration_us: int, subject: str, *peers: str) -> Episode:
-    return Episode(0, kind, at, duration_us, subject, tuple(peers))
+def _make_fault(
+    kind: LastingFault, at: TimeUs, duration_us: int, subject: str, *peers: str
+) -> TimedFault:
+    return TimedFault(0, kind, at, duration_us, subject, tuple(peers))
 
 
-def _random_half_of_nodes(options: WorldOptions, rng: Random) -> tuple[str, ...]:
+def _random_half_of_nodes(options: SimOptions, rng: Random) -> tuple[str, ...]:
     return tuple(sorted(rng.sample(node_names(options.nodes), options.nodes // 2)))
 
 
-def _partition_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _partition_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate network partitions that split the cluster in half. A partition often starts before
     the cluster has fully recovered from the previous one.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
-        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
+        episodes.append(_make_fault("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.choice((rng.randint(10 * MS, SECOND), rng.randint(*BETWEEN_US)))
     return episodes
 
 
-def _long_partition_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _long_partition_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate long network partitions, so that each half of the cluster has time to stabilize.
     Long fault-free periods separate the partitions.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(10 * SECOND, 16 * SECOND)
-        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
+        episodes.append(_make_fault("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.randint(8 * SECOND, 12 * SECOND)
     return episodes
 
 
-def _leave_and_rejoin_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _leave_and_rejoin_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate membership changes in which two nodes leave the cluster one after the other, and
     later rejoin.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         first, second = rng.sample(node_names(options.nodes), 2)
         downtime = rng.randint(8 * SECOND, 12 * SECOND)
         later = rng.randint(SECOND, 4 * SECOND)
-        episodes.append(_episode("leave", at, downtime, first))
-        episodes.append(_episode("leave", at + later, downtime, second))
+        episodes.append(_make_fault("leave", at, downtime, first))
+        episodes.append(_make_fault("leave", at + later, downtime, second))
         at += later + downtime + rng.randint(*BETWEEN_US)
     return episodes
 
 
-def _partition_and_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _partition_and_crash_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate network partitions, and crash a random node just after each partition heals.
 
     The node may host the surviving room process, and it restarts with stale data on its disk.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
-        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
+        episodes.append(_make_fault("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.randint(0, SECOND)
         downtime = rng.randint(SECOND, 6 * SECOND)
-        episodes.append(_episode("kill", at, downtime, rng.choice(node_names(options.nodes))))
+        episodes.append(_make_fault("kill", at, downtime, rng.choice(node_names(options.nodes))))
         at += downtime + rng.randint(*BETWEEN_US)
     return episodes
 
 
-def _mass_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def _mass_crash_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate short periods during which most nodes crash and restart. Some nodes crash while they
     are still joining the cluster.
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         storm = rng.randint(3 * SECOND, 6 * SECOND)
@@ -177,7 +179,7 @@ def _mass_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
             moment = at + rng.randrange(storm)
             for _ in range(rng.randint(1, 3)):
                 lasts = rng.randint(100 * MS, SECOND)
-                episodes.append(_episode("kill", moment, lasts, name))
+                episodes.append(_make_fault("kill", moment, lasts, name))
                 moment += lasts + rng.randint(50 * MS, 600 * MS)
         at += storm + rng.randint(*BETWEEN_US)
     return episodes
@@ -185,7 +187,7 @@ def _mass_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
 
 _HORDE: Final = "https://github.com/elixir-horde/horde/issues/"
 _SWARM: Final = "https://github.com/bitwalker/swarm/issues/"
-REPORTED_FAILURES: Final[dict[FaultsName, ReportedFailure]] = {
+REPORTED_FAILURES: Final[dict[FaultProfile, ReportedFailure]] = {
     "vanish": ReportedFailure(
         (f"{_HORDE}186",),
         "with four nodes and one name, the process was sometimes missing from every "
@@ -233,7 +235,7 @@ class FaultRate(Struct, frozen=True):
     max_duration_us: int
 
 
-_RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
+_RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
     "kills": (FaultRate("kill", 4 * SECOND, 200 * MS, 14 * SECOND),),
     "pauses": (FaultRate("pause", 4 * SECOND, 50 * MS, 8 * SECOND),),
     "partitions": (
@@ -271,7 +273,7 @@ _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
     ),
     **dict.fromkeys(("calm", "swizzle", "outage", "steps", "voters", *REPORTED_FAILURES), ()),
 }
-_SWIZZLES: Final[dict[FaultsName, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
+_SWIZZLES: Final[dict[FaultProfile, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
 """Maximum number of nodes that join, which keeps the cluster close to its configured size."""
 HELL_INTERVAL_FACTOR: Final = 2
@@ -279,7 +281,7 @@ HELL_INTERVAL_FACTOR: Final = 2
 """
 
 
-def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
+def fault_rates(name: FaultProfile) -> tuple[FaultRate, ...]:
     if name != "hell":
         return _RATES[name]
     rates_by_kind: dict[LastingFault, FaultRate] = {}
@@ -290,12 +292,12 @@ def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
     )
 
 
-def generate_faults(options: WorldOptions) -> tuple[Episode, ...]:
+def generate_faults(options: SimOptions) -> tuple[TimedFault, ...]:
     """Generate a simulation's faults in time order. If `options.only` is set, return only the
     faults that it lists.
     """
     streams = RandomStreams(options.seed)
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     for rate in fault_rates(options.faults):
         episodes += _faults_at_rate(options, rate, streams.stream(f"faults/{rate.kind}"))
     every = _SWIZZLES.get(options.faults)
@@ -317,8 +319,8 @@ def generate_faults(options: WorldOptions) -> tuple[Episode, ...]:
     return tuple(e for e in numbered if options.only is None or e.number in options.only)
 
 
-def _faults_at_rate(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episode]:
-    episodes: list[Episode] = []
+def _faults_at_rate(options: SimOptions, rate: FaultRate, rng: Random) -> list[TimedFault]:
+    episodes: list[TimedFault] = []
     at = int(rng.expovariate(1) * rate.every_us)
     next_node_number = options.nodes
     limit = JOINS_MAX if rate.kind == "join" else EPISODES_MAX
@@ -329,22 +331,22 @@ def _faults_at_rate(options: WorldOptions, rate: FaultRate, rng: Random) -> list
         next_node_number += 1
         subject, peers, amount = SIMULATED_FAULTS[rate.kind].draw(options, rng, next_node_number)
         if subject:
-            episodes.append(Episode(0, rate.kind, at, lasts, subject, peers, amount))
+            episodes.append(TimedFault(0, rate.kind, at, lasts, subject, peers, amount))
         at += int(rng.expovariate(1) * rate.every_us)
     return episodes
 
 
-def _rolling_disconnect_faults(options: WorldOptions, every_us: int, rng: Random) -> list[Episode]:
+def _rolling_disconnect_faults(options: SimOptions, every_us: int, rng: Random) -> list[TimedFault]:
     """Generate faults that disconnect nodes one by one, and then reconnect them in random order.
     FoundationDB calls this pattern "swizzle-clogging".
     """
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     at = int(rng.expovariate(1) * every_us)
     while at < options.duration_us and len(episodes) < EPISODES_MAX:
         chosen = rng.sample(node_names(options.nodes), rng.randint(1, options.nodes))
         begins = sorted(rng.randrange(2 * SECOND) for _ in chosen)
         ends = [3 * SECOND + rng.randrange(4 * SECOND) for _ in chosen]
         for name, begin, end in zip(chosen, begins, ends, strict=True):
-            episodes.append(Episode(0, "isolate", at + begin, end - begin, name))
+            episodes.append(TimedFault(0, "isolate", at + begin, end - begin, name))
         at += int(rng.expovariate(1) * every_us) + 7 * SECOND
     return episodes

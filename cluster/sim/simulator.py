@@ -18,7 +18,7 @@ from random import Random
 from typing import Final
 from zlib import crc32
 
-from cluster.config import MS, SECOND, Config
+from cluster.config import MS, SECOND, Config, DurationUs, TimeUs
 from cluster.effects import (
     CancelTimer,
     DeliverToListeners,
@@ -50,7 +50,7 @@ from cluster.inputs import (
 from cluster.messages import Message, Packet
 from cluster.node import Node
 from cluster.sim.disk import Disk
-from cluster.sim.network import GOOD_LINKS, HungStreams, LinkConditions, Network, fast_randrange
+from cluster.sim.network import GOOD_LINKS, LinkConditions, Network, StalledTcpLinks, fast_randrange
 from cluster.values.members import Address, NodeId
 
 PPM: Final = 1_000_000
@@ -101,27 +101,27 @@ class Clock:
         self._real = 0
         self._local = 0
 
-    def boot(self, now: int) -> None:
+    def apply_boot_offset(self, now: int) -> None:
         """Apply the current offset, as a starting process does when it reads the system clock."""
         self._real, self._local = now, now + self.offset_us
 
-    def drift(self, now: int, ppm: int) -> None:
+    def set_drift(self, now: int, ppm: int) -> None:
         """Set the drift in parts per million. A negative value makes the clock run slow."""
-        self._local, self._real = self.local(now), now
+        self._local, self._real = self.to_local_us(now), now
         self.drift_ppm = ppm
 
-    def local(self, now: int) -> int:
+    def to_local_us(self, now: int) -> int:
         """Convert the simulation time `now` to this clock's time."""
         passed = now - self._real
         if self.drift_ppm:
             return self._local + passed + passed * self.drift_ppm // PPM
         return self._local + passed
 
-    def world(self, local: int, now: int) -> int:
-        """Return the simulation time at which this clock will show `local`, but no earlier than
+    def to_sim_us(self, local_us: int, now: int) -> int:
+        """Return the simulation time at which this clock will show `local_us`, but no earlier than
         `now`.
         """
-        remaining = local - self.local(now)
+        remaining = local_us - self.to_local_us(now)
         if remaining <= 0:
             return now
         if not self.drift_ppm:
@@ -253,7 +253,7 @@ class World:
         self._fact_count = 0
         self._forged = 0
         self._hash = 0
-        self._hung = HungStreams(self) if conditions.hangs else None
+        self._hung = StalledTcpLinks(self) if conditions.hangs else None
         self._disk_random = self.random.stream("disks")
         self._wake_random = self.random.stream("wakes")
 
@@ -276,14 +276,14 @@ class World:
         new.address, new.http_address = former.address, former.http_address
         self._by_address[new.address] = new
 
-    def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
-        """Start a node on the named host, using the data that is already on its disk. If `restored`
+    def start(self, name: str, seeds: tuple[str, ...] = (), *, from_backup: bool = False) -> None:
+        """Start a node on the named host, using the data that is already on its disk. If `from_backup`
         is true, the node behaves as if started with `--restored`.
         """
         host = self.host(name)
         assert host.node is None, f"{name} is already running"
         host.boots += 1
-        host.clock.boot(self.now)
+        host.clock.apply_boot_offset(self.now)
         host.timers.clear()
         host.held.clear()
         host.unsent.clear()
@@ -291,7 +291,7 @@ class World:
         host.paused, host.clogged, host.silent, host.halted = False, False, False, None
         disk = host.disk
         last_epoch = disk.epoch
-        disk.epoch = max(disk.epoch + 1, host.clock.local(self.now) // EPOCH_US)
+        disk.epoch = max(disk.epoch + 1, host.clock.to_local_us(self.now) // EPOCH_US)
         disk.open()
         rng = Random(f"{self.seed}/{name}/{host.boots}")
         addresses = (host.address, host.http_address)
@@ -299,7 +299,7 @@ class World:
         boot_token = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
         contacts = tuple(self.host(s).address for s in seeds)
         booted = Booted(
-            contacts, host.boots, boot_token, last_epoch, commits=disk.commits, restored=restored
+            contacts, host.boots, boot_token, last_epoch, commits=disk.commits, restored=from_backup
         )
         self._deliver_input(host, booted)
 
@@ -311,18 +311,18 @@ class World:
         if host.node is None:
             return
         host.disk.crash(committed=self._disk_random.random() < 0.5)
-        self._on_process_exit(host, silent=silent)
+        self._on_process_exit(host, power_loss=silent)
 
-    def _on_process_exit(self, host: Host, *, silent: bool) -> None:
+    def _on_process_exit(self, host: Host, *, power_loss: bool) -> None:
         host.node = None
-        host.paused, host.silent = False, silent
+        host.paused, host.silent = False, power_loss
         host.timers.clear()
         host.held.clear()
         for request in sorted(host.open_requests):
             _, then = self._pending_requests.pop(request)
             self.after(RESET_US, partial(then, None))
         host.open_requests.clear()
-        if not silent:
+        if not power_loss:
             for peer in self.hosts.values():
                 if peer is not host and peer.node is not None:
                     self.after(RESET_US, partial(self._notify_closed, peer, host))
@@ -336,8 +336,12 @@ class World:
             if dead_host.node is None:
                 self.after(RESET_US, lambda: self._notify_refused(peer, dead_host, peer.boots))
 
-    def _notify_refused(self, peer: Host, dead_host: Host, boot: int) -> None:
-        if peer.boots == boot and dead_host.node is None and self.can_communicate(peer, dead_host):
+    def _notify_refused(self, peer: Host, dead_host: Host, boot_id: int) -> None:
+        if (
+            peer.boots == boot_id
+            and dead_host.node is None
+            and self.can_communicate(peer, dead_host)
+        ):
             self._deliver_input(peer, LinkClosed(dead_host.address, "refused"))
 
     def can_communicate(self, a: Host, b: Host) -> bool:
@@ -395,7 +399,7 @@ class World:
                 self._deliver_input(host, event)
 
     def _fire_overdue_timers(self, host: Host) -> None:
-        local = host.clock.local(self.now)
+        local = host.clock.to_local_us(self.now)
         late = sorted((due, timer) for timer, due in host.timers.items() if due <= local)
         for due, timer in late:
             if host.timers.get(timer) == due and host.running:
@@ -407,7 +411,7 @@ class World:
         """
         clock: Clock = self.host(name).clock
         clock.offset_us = offset_us
-        clock.drift(self.now, drift_ppm)
+        clock.set_drift(self.now, drift_ppm)
 
     def leave(self, name: str) -> None:
         """Ask a node to leave the cluster gracefully and then halt."""
@@ -424,31 +428,33 @@ class World:
 
     # --- time ----------------------------------------------------------------------------------
 
-    def at(self, due: int, action: Action) -> None:
+    def at(self, due: TimeUs, action: Action) -> None:
         """Schedule a callback at the simulation time `due`, in microseconds."""
         self._order += 1
         heappush(self._heap, (due, self._order, action, None, 0, None, None, 0))
 
-    def after(self, delay: int, action: Action) -> None:
+    def after(self, delay: DurationUs, action: Action) -> None:
         """Schedule a callback after `delay` microseconds of simulation time."""
         self.at(self.now + delay, action)
 
-    def run(self, until: int) -> None:
+    def run(self, until: TimeUs) -> None:
         """Process all events up to the simulation time `until`."""
-        self._process_events(until)
+        self._run_until_stopped(until)
         self.now = max(self.now, until)
 
-    def until(self, condition: Callable[[], bool], limit_us: int) -> bool:
+    def run_until(self, condition: Callable[[], bool], limit_us: int) -> bool:
         """Run the simulation until `condition` is true, for at most `limit_us` microseconds. Return
         whether the condition became true.
         """
         end = self.now + limit_us
-        if self._process_events(end, condition):
+        if self._run_until_stopped(end, condition):
             return True
         self.now = end
         return condition()
 
-    def _process_events(self, end: int, should_stop: Callable[[], bool] | None = None) -> bool:
+    def _run_until_stopped(
+        self, end: TimeUs, should_stop: Callable[[], bool] | None = None
+    ) -> bool:
         """Process events up to the time `end`. Stop early and return True if `should_stop` returns
         true.
         """
@@ -473,16 +479,16 @@ class World:
         """Return whether any event is due at the current time."""
         return bool(self._heap) and self._heap[0][0] <= self.now
 
-    def _on_timer_due(self, host: Host, timer: TimerKey, due: int) -> None:
+    def _on_timer_due(self, host: Host, timer: TimerKey, due: TimeUs) -> None:
         if host.timers.get(timer) != due or host.paused:
             return  # The timer is stale, or `resume` will fire it.
-        late = host.clock.local(self.now) - due
+        late = host.clock.to_local_us(self.now) - due
         if late < 0:
             self._set_timer(host, timer, due)  # The clock was slowed down after the timer was set.
             return
         self._fire_timer(host, timer, due, late)
 
-    def _fire_timer(self, host: Host, timer: TimerKey, due: int, late_us: int) -> None:
+    def _fire_timer(self, host: Host, timer: TimerKey, due: TimeUs, late_us: int) -> None:
         del host.timers[timer]
         if late_us > host.lag_us:
             host.lag_us = late_us
@@ -500,10 +506,10 @@ class World:
             host.lag_us = host.bytes_out = 0
         self._deliver_input(host, TimerFired(timer, due))
 
-    def _set_timer(self, host: Host, timer: TimerKey, due: int) -> None:
+    def _set_timer(self, host: Host, timer: TimerKey, due: TimeUs) -> None:
         host.timers[timer] = due
         self._order += 1
-        moment = host.clock.world(due, self.now)
+        moment = host.clock.to_sim_us(due, self.now)
         heappush(self._heap, (moment, self._order, None, host, host.boots, None, timer, due))
 
     # --- input handling ------------------------------------------------------------------------
@@ -517,7 +523,7 @@ class World:
             return
         if self.packet_watchers:
             self._notify_packet_watchers(host, event)
-        effects = node.handle(event, host.clock.local(self.now))
+        effects = node.handle(event, host.clock.to_local_us(self.now))
         self.handled += 1
         self._hash = hash((self._hash, self.now, host.index, len(effects)))
         if self.handled % 1_000 == 0:
@@ -560,7 +566,7 @@ class World:
             case Persist():
                 for watcher in self.persist_watchers:
                     watcher(host, effect)
-                if host.disk.persist(effect):
+                if host.disk.enqueue_and_check_idle(effect):
                     # Defer the commit, so that other writes at the same instant share it.
                     boot = host.boots
                     self.at(self.now, lambda: self._begin_disk_commit(host, boot))
@@ -573,7 +579,7 @@ class World:
                 host.halted = effect
                 host.disk.crash(committed=True)
                 host.disk.epoch = max(host.disk.epoch, effect.newer_epoch)
-                self._on_process_exit(host, silent=False)
+                self._on_process_exit(host, power_loss=False)
                 self.emit(ProcessObserved(host.name, "gone", host.boots, host.http_address))
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
@@ -586,12 +592,12 @@ class World:
 
     # --- disks ---------------------------------------------------------------------------------
 
-    def _begin_disk_commit(self, host: Host, boot: int) -> None:
-        if host.boots == boot and host.node is not None and host.disk.begin_commit():
+    def _begin_disk_commit(self, host: Host, boot_id: int) -> None:
+        if host.boots == boot_id and host.node is not None and host.disk.try_begin_commit():
             fastest, slowest = host.disk.sync_us
             due = self.now + fastest + fast_randrange(self._disk_random, slowest - fastest + 1)
             self._order += 1
-            heappush(self._heap, (due, self._order, None, host, boot, None, None, 0))
+            heappush(self._heap, (due, self._order, None, host, boot_id, None, None, 0))
 
     def _finish_disk_commit(self, host: Host) -> None:
         token, refused = host.disk.finish_commit()
@@ -621,7 +627,7 @@ class World:
                 self._deliver_packet(target, event, due, DATAGRAM)
         elif target.node is not None:
             event = Received(send.packet, host.address, PACKET_BYTES)
-            if self._hung is not None and self._hung.hold_back_packet(host, target, event):
+            if self._hung is not None and self._hung.try_hold_packet(host, target, event):
                 return
             due = self.network.tcp_arrival_time(host.name, target.name, self.now)
             if due:
@@ -641,11 +647,11 @@ class World:
         self._deliver_input(host, event)
 
     def _deliver_packet(
-        self, target: Host, packet: Received, due: int, packet_flag: int = 0
+        self, target: Host, packet: Received, due: TimeUs, datagram_flag: int = 0
     ) -> None:
         self._order += 1
-        event = (due, self._order, None, target, target.boots, packet, None, packet_flag)
-        heappush(self._heap, event if self.interceptor is None else self._intercept(event))
+        event = (due, self._order, None, target, target.boots, packet, None, datagram_flag)
+        heappush(self._heap, event if self.interceptor is None else self._apply_interceptor(event))
 
     def receive(self, host: Host, packet: Received, *, datagram: bool) -> None:
         """Pass a packet that has arrived to its host's node, or buffer it if the node can't read."""
@@ -659,9 +665,9 @@ class World:
         """Pass all packets to `interceptor` from now on, starting with those that are travelling."""
         if self.interceptor is None:
             self.interceptor = interceptor
-            self._heap[:] = [self._intercept(event) for event in sorted(self._heap)]
+            self._heap[:] = [self._apply_interceptor(event) for event in sorted(self._heap)]
 
-    def _intercept(self, event: _Event) -> _Event:
+    def _apply_interceptor(self, event: _Event) -> _Event:
         due, order, _, host, boot, packet, _, flag = event
         if self.interceptor is None or host is None or packet is None:
             return event
@@ -698,7 +704,7 @@ class World:
 
     # --- determinism ---------------------------------------------------------------------------
 
-    def digest(self) -> str:
+    def state_digest(self) -> str:
         """Return a checksum of all events so far and of the contents of all disks, as eight hex
         digits.
         """

@@ -7,7 +7,7 @@ on their home nodes, hints are delivered, replicas converge, every key is readab
 and all incidents close. The first violation ends the trial. The result depends only on the options
 and the code.
 
-`Sweep` runs many seeds in several processes, and can run each twice to verify determinism. `Shrink`
+`SeedSweep` runs many seeds in several processes, and can run each twice to verify determinism. `FailureShrinker`
 searches for a shorter schedule that fails in the same way.
 """
 
@@ -29,7 +29,7 @@ from cluster.messages import GetRequest, ReadResponse
 from cluster.sim.clients.keys import KeyClients, KeyLog, MixedClients
 from cluster.sim.clients.public import PublicClient
 from cluster.sim.cluster import SimulatedCluster
-from cluster.sim.faults import Episode, FaultEpisodeInjector, node_names
+from cluster.sim.faults import FaultEpisodeInjector, TimedFault, node_names
 from cluster.sim.invariants.base import (
     SIM,
     Invariant,
@@ -42,7 +42,7 @@ from cluster.sim.invariants.majority import MAJORITY_INVARIANTS, RegisterClients
 from cluster.sim.invariants.nodes import IncidentInvariant
 from cluster.sim.invariants.registry import INVARIANTS
 from cluster.sim.invariants.rooms import RoomsUnderTest
-from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultsName, WorldOptions, draw_options
+from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultProfile, SimOptions, options_from_seed
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
@@ -54,7 +54,7 @@ FORMED_WITHIN_US = 20 * SECOND
 """Deadline for the initial nodes to form a cluster, before any fault is injected."""
 
 
-class Broken(Struct, frozen=True):
+class InvariantViolation(Struct, frozen=True):
     """An invariant violation. `check` names the check that failed, and `message` is the message."""
 
     check: str = msgspec.field(name="judge")
@@ -66,15 +66,15 @@ class Broken(Struct, frozen=True):
     code: ViolationCode = "other"
 
 
-class Result(Struct, frozen=True):
+class TrialResult(Struct, frozen=True):
     """The outcome and statistics of one simulation test."""
 
-    options: WorldOptions
+    options: SimOptions
     digest: str
     virtual_us: int
     messages: int
     inputs: int
-    episodes: tuple[Episode, ...]
+    episodes: tuple[TimedFault, ...]
     operations: dict[str, int]
     """Number of key operations, by outcome."""
     checked: dict[str, int]
@@ -83,7 +83,7 @@ class Result(Struct, frozen=True):
     """Duration of each step of the liveness phase."""
     room_operations: dict[str, int] = msgspec.field(name="spoken", default={})
     """Number of room operations, by outcome."""
-    broken: Broken | None = None
+    broken: InvariantViolation | None = None
 
 
 Progress = Callable[[int, int, int], None]
@@ -125,35 +125,39 @@ class LivenessPhase:
         self._clients.stop()
         self._rooms.clients.stop()
         self._faults.heal()
-        self._await_step("answered", self._pending_requests, bounds.answered_within_us)
+        self._await_step("answered", self._describe_pending_requests, bounds.answered_within_us)
         self._await_step("one view", self._describe_disagreement, bounds.agreed_within_us)
         if cluster.world.config.architecture.kind == "majority":
-            self._await_step("one master", self._missing_master, bounds.agreed_within_us)
-        self._await_step("readable", self._pending_transfers, bounds.transferred_within_us)
+            self._await_step("one master", self._describe_missing_master, bounds.agreed_within_us)
+        self._await_step("readable", self._describe_pending_transfers, bounds.transferred_within_us)
         self._await_step(
             "named",
-            lambda: self._rooms.describe_problem(cluster.running()),
+            lambda: self._rooms.describe_problem(cluster.running_nodes()),
             bounds.rooms_placed_within_us,
         )
-        self._rooms.verify(cluster.running())
-        self._await_step("no hints", self._pending_hints, bounds.hints_within_us)
-        self._await_step("equal", self._divergent_keys, bounds.converged_within_us)
-        self._read_all()
+        self._rooms.verify(cluster.running_nodes())
+        self._await_step("no hints", self._describe_pending_hints, bounds.hints_within_us)
+        self._await_step("equal", self._describe_divergent_keys, bounds.converged_within_us)
+        self._verify_final_reads()
         for invariant in self._invariants:
             if isinstance(invariant, IncidentInvariant):
                 within = bounds.closed_within_us
                 self._await_step("closed", invariant.describe_problem, within, invariant.name)
 
     def _await_step(
-        self, step: str, problem: Callable[[], str], within_us: int, invariant: str = "liveness"
+        self,
+        step: str,
+        find_problem: Callable[[], str],
+        within_us: int,
+        invariant: str = "liveness",
     ) -> None:
-        """Run the simulation until one step of the recovery is complete. `problem` describes what
+        """Run the simulation until one step of the recovery is complete. `find_problem` describes what
         is still wrong, and returns "" when the step is complete. Raise `InvariantBrokenError` if
         that takes longer than `within_us`.
         """
         world = self._cluster.world
         start = world.now
-        while description := problem():
+        while description := find_problem():
             if world.now - start >= within_us:
                 done = list(self.took)
                 after = f"recovery step {done[-1]!r}" if done else "all faults were healed"
@@ -167,16 +171,16 @@ class LivenessPhase:
 
     # --- recovery checks, which describe a problem or return "" ------------------------------------
 
-    def _pending_requests(self) -> str:
+    def _describe_pending_requests(self) -> str:
         keys, rooms = self._clients.unanswered, self._rooms.clients.unanswered
         if not keys and not rooms:
             return ""
         return f"{keys} key requests and {rooms} room requests have no response"
 
     def _describe_disagreement(self) -> str:
-        if self._cluster.agreed():
+        if self._cluster.views_agree():
             return ""
-        nodes = self._cluster.running()
+        nodes = self._cluster.running_nodes()
         missing = set(self._cluster.expected) - {node.name for node in nodes}
         if missing:
             return f"not running: {' '.join(sorted(missing))}"
@@ -186,22 +190,22 @@ class LivenessPhase:
         ]
         return f"the nodes disagree on the membership; {'; '.join(rows)}"
 
-    def _missing_master(self) -> str:
+    def _describe_missing_master(self) -> str:
         if self._cluster.has_one_master():
             return ""
         return "the nodes do not all follow one active master"
 
-    def _pending_transfers(self) -> str:
+    def _describe_pending_transfers(self) -> str:
         receiving = [
             f"{node.name} is still receiving {len(node.transfers.receiving)} partitions"
-            for node in self._cluster.running()
+            for node in self._cluster.running_nodes()
             if node.transfers.receiving
         ]
         return self._describe_disagreement() or "; ".join(receiving)
 
-    def _pending_hints(self) -> str:
+    def _describe_pending_hints(self) -> str:
         rows: list[str] = []
-        for node in self._cluster.running():
+        for node in self._cluster.running_nodes():
             on_disk = self._cluster.world.hosts[node.name].disk.durable.hints
             in_memory = {depth.target: depth.count for depth in node.hints.counts_by_target()}
             if in_memory or on_disk:
@@ -210,7 +214,7 @@ class LivenessPhase:
                 )
         return f"hints are undelivered: {'; '.join(rows)}" if rows else ""
 
-    def _divergent_keys(self) -> str:
+    def _describe_divergent_keys(self) -> str:
         keys = [key.encode() for key in self._clients.log.changes]
         keys += [room_key(room) for room in self._rooms.clients.rooms]
         different = self._cluster.divergent_keys(keys)
@@ -228,12 +232,12 @@ class LivenessPhase:
 
     # --- final reads ---------------------------------------------------------------------------
 
-    def _read_all(self) -> None:
+    def _verify_final_reads(self) -> None:
         """Read every key from every node, retrying failed reads, and check the results."""
         world = self._cluster.world
         start = world.now
         responses: dict[ReadTarget, Response | None] = {}
-        names = [node.name for node in self._cluster.running()]
+        names = [node.name for node in self._cluster.running_nodes()]
         pending = [(name, key) for name in names for key in self._clients.log.changes]
         while pending and world.now - start < self._bounds.answered_within_us:
             responses.update(self._read(pending))
@@ -255,7 +259,7 @@ class LivenessPhase:
             for invariant in self._invariants:
                 invariant.check_key(key, response.versions, f"the final read on {name}")
         for invariant in self._invariants:
-            invariant.check_all(final)
+            invariant.check_final_state(final)
         self.took["read"] = world.now - start
 
     def _read(self, pending: list[ReadTarget]) -> dict[ReadTarget, Response | None]:
@@ -264,14 +268,14 @@ class LivenessPhase:
         responses: dict[ReadTarget, Response | None] = {}
         for name, key in pending:
             world.ask(name, GetRequest(key.encode()), partial(responses.__setitem__, (name, key)))
-        world.until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
+        world.run_until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
         return responses
 
 
 class Trial:
     """One simulation with its faults, clients and invariants."""
 
-    def __init__(self, options: WorldOptions, bounds: SimConfig = SIM) -> None:
+    def __init__(self, options: SimOptions, bounds: SimConfig = SIM) -> None:
         self.options = options
         self._bounds = bounds
         self.world = World(options.seed, options.config(), options.conditions)
@@ -309,21 +313,23 @@ class Trial:
     def history(self) -> KeyLog:
         return self.clients.history
 
-    def run(self, progress: Progress | None = None) -> Result:
+    def run(self, progress: Progress | None = None) -> TrialResult:
         """Run the trial until it finishes or an invariant is violated, and return the result."""
-        broken: Broken | None = None
+        broken: InvariantViolation | None = None
         try:
             self._run_safety_phase(progress)
             self.liveness.verify()
         except InvariantBrokenError as error:
             at = self.world.now - self._start
-            broken = Broken(error.check, error.message, at, tuple(self.recent), error.code)
+            broken = InvariantViolation(
+                error.check, error.message, at, tuple(self.recent), error.code
+            )
         return self._build_result(broken)
 
     def _run_safety_phase(self, progress: Progress | None) -> None:
-        world, options, agreed = self.world, self.options, self.cluster.agreed
+        world, options, agreed = self.world, self.options, self.cluster.views_agree
         self.faults.start_initial_nodes(node_names(options.nodes))
-        if not world.until(agreed, FORMED_WITHIN_US):
+        if not world.run_until(agreed, FORMED_WITHIN_US):
             raise InvariantBrokenError(
                 "formed", f"the {options.nodes} nodes did not form a cluster", "not-formed"
             )
@@ -335,43 +341,43 @@ class Trial:
             world.run(min(end, world.now + self._bounds.check_interval_us))
             for invariant in self.invariants:
                 invariant.check_periodically()
-            self.rooms.check_periodically(stable=self.faults.is_idle and agreed())
+            self.rooms.check_periodically(cluster_stable=self.faults.is_idle and agreed())
             if progress is not None:
                 progress(world.now - self._start, options.duration_us, world.delivered)
         for invariant in self.invariants:
             invariant.before_heal()
 
-    def _build_result(self, violation: Broken | None) -> Result:
+    def _build_result(self, violation: InvariantViolation | None) -> TrialResult:
         checked: dict[str, int] = {}
         for invariant in self.invariants:
-            checked |= invariant.counts()
-        return Result(
+            checked |= invariant.check_counts()
+        return TrialResult(
             options=self.options,
-            digest=self.world.digest(),
+            digest=self.world.state_digest(),
             virtual_us=self.world.now - self._start,
             messages=self.world.delivered,
             inputs=self.world.handled,
             episodes=tuple(episode for _, episode in self.faults.begun),
-            operations=self.history.counts(),
-            checked=dict(sorted(checked.items())) | self.rooms.check_counts(),
+            operations=self.history.counts_by_outcome(),
+            checked=dict(sorted(checked.items())) | self.rooms.checks_per_invariant(),
             recovered_us=self.liveness.took,
-            room_operations=self.rooms.clients.log.counts(),
+            room_operations=self.rooms.clients.log.counts_by_outcome(),
             broken=violation,
         )
 
 
-def run_trial(options: WorldOptions, progress: Progress | None = None) -> Result:
+def run_trial(options: SimOptions, progress: Progress | None = None) -> TrialResult:
     """Run one trial with the given options, and return its result."""
     return Trial(options).run(progress)
 
 
-class TrialOrder(Struct, frozen=True):
+class TrialSpec(Struct, frozen=True):
     """The parameters for running one simulation test, such as the random seed and the fault
     schedule.
     """
 
     seed: int
-    faults: FaultsName
+    faults: FaultProfile
     duration_us: int = msgspec.field(name="lasting_us", default=60 * SECOND)
     nodes: int | None = None
     only: tuple[int, ...] | None = None
@@ -383,43 +389,43 @@ class TrialOrder(Struct, frozen=True):
     """Whether to test the `majority` architecture."""
 
 
-class TrialAnswer(Struct, frozen=True):
-    result: Result
+class TracedResult(Struct, frozen=True):
+    result: TrialResult
     hashes: tuple[int, ...] = msgspec.field(name="marks")
     """The running hash after every thousand inputs."""
     journal: tuple[str, ...] = ()
 
 
-def options_of(spec: TrialOrder) -> WorldOptions:
-    return draw_options(
+def options_from_spec(spec: TrialSpec) -> SimOptions:
+    return options_from_seed(
         spec.seed,
         spec.faults,
         spec.duration_us,
         spec.nodes,
         spec.only,
         rooms=spec.rooms,
-        majority=spec.majority,
+        use_majority=spec.majority,
     )
 
 
-def execute_trial_order(spec: TrialOrder) -> TrialAnswer:
-    trial = Trial(options_of(spec))
+def execute_trial_order(spec: TrialSpec) -> TracedResult:
+    trial = Trial(options_from_spec(spec))
     first, last = spec.journal_range
     if last > first:
         trial.world.journal = []
     result = trial.run()
     journal = tuple((trial.world.journal or [])[first:last])
-    return TrialAnswer(result, tuple(trial.world.marks), journal)
+    return TracedResult(result, tuple(trial.world.marks), journal)
 
 
 NODES_MIN = 3
 
-Run = Callable[[TrialOrder], Result]
-ShrinkProgress = Callable[[int, Result], None]
+TrialRunner = Callable[[TrialSpec], TrialResult]
+ShrinkProgress = Callable[[int, TrialResult], None]
 """Callback that receives the number of runs so far and the shortest failing result."""
 
 
-class Shrink:
+class FailureShrinker:
     """Minimizes a failed simulation, by searching for a smaller one that violates the same
     invariant.
 
@@ -430,9 +436,9 @@ class Shrink:
 
     def __init__(
         self,
-        spec: TrialOrder,
-        failed: Result,
-        run: Run,
+        spec: TrialSpec,
+        failed: TrialResult,
+        run: TrialRunner,
         on_progress: ShrinkProgress,
         tries_max: int = SIM.shrink_tries_max,
     ) -> None:
@@ -443,7 +449,7 @@ class Shrink:
         self._tries_max = tries_max
         self.tries = 0
 
-    def search(self) -> tuple[TrialOrder, Result]:
+    def find_smallest_failure(self) -> tuple[TrialSpec, TrialResult]:
         """Run the search, and return the parameters and the result of the smallest simulation that
         still fails.
         """
@@ -454,7 +460,7 @@ class Shrink:
         self._try_shorter_duration()
         return self.order, self.best
 
-    def _reproduces_failure(self, spec: TrialOrder) -> bool:
+    def _reproduces_failure(self, spec: TrialSpec) -> bool:
         """Run a smaller simulation, and return whether it violates the same invariant as the
         original. If it does, it is saved as the smallest failing case so far.
         """
@@ -508,12 +514,12 @@ class Shrink:
 
 FUNCTION: Final = "cluster.sim.trial:execute_trial_order"
 HASH_SEEDS: Final = ("1", "20231")
-TrialWorker = WorkerProcess[TrialOrder, TrialAnswer]
+TrialWorker = WorkerProcess[TrialSpec, TracedResult]
 
 
 def start_trial_worker(hash_seed: str) -> TrialWorker:
     """Start a worker process that runs trials with the given `PYTHONHASHSEED`."""
-    return WorkerProcess(FUNCTION, TrialAnswer, env={"PYTHONHASHSEED": hash_seed})
+    return WorkerProcess(FUNCTION, TracedResult, env={"PYTHONHASHSEED": hash_seed})
 
 
 class RunDifference(Struct, frozen=True):
@@ -525,11 +531,14 @@ class RunDifference(Struct, frozen=True):
     lines: tuple[str, str]
 
 
-Play = Callable[[TrialOrder], TrialAnswer]
+TraceRunner = Callable[[TrialSpec], TracedResult]
 
 
 def first_difference(
-    spec: TrialOrder, first: TrialAnswer, second: TrialAnswer, runners: tuple[Play, Play]
+    spec: TrialSpec,
+    first: TracedResult,
+    second: TracedResult,
+    runners: tuple[TraceRunner, TraceRunner],
 ) -> RunDifference | None:
     """Return the first difference between two runs of the same simulation, or None if they are
     identical.
@@ -550,7 +559,7 @@ def first_difference(
     return RunDifference(digests, (block + 1) * 1_000, (explanation, explanation))
 
 
-class Sweep:
+class SeedSweep:
     """A context manager that runs many simulation tests on a pool of worker processes.
 
     Each seed can be run twice to check that the simulation is deterministic. The two runs use
@@ -558,12 +567,12 @@ class Sweep:
     checksums differ, the first input at which they diverge is reported.
     """
 
-    def __init__(self, jobs: int, *, twice: bool) -> None:
-        self._runs = 2 if twice else 1
+    def __init__(self, jobs: int, *, check_determinism: bool) -> None:
+        self._runs = 2 if check_determinism else 1
         envs = [{"PYTHONHASHSEED": HASH_SEEDS[i % 2]} for i in range(max(self._runs, jobs))]
-        self._pool = WorkerPool[TrialOrder, TrialAnswer](FUNCTION, TrialAnswer, envs)
+        self._pool = WorkerPool[TrialSpec, TracedResult](FUNCTION, TracedResult, envs)
 
-    def __enter__(self) -> Sweep:
+    def __enter__(self) -> SeedSweep:
         self._pool.__enter__()
         return self
 
@@ -571,14 +580,14 @@ class Sweep:
         self._pool.__exit__(*exception)
 
     def run_all(
-        self, specs: list[TrialOrder]
-    ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
+        self, specs: list[TrialSpec]
+    ) -> Iterator[tuple[TrialSpec, TracedResult, RunDifference | None]]:
         """Run the requested simulations, and yield a tuple as each one finishes. The tuple contains
         the parameters, the result, and the first difference between two runs of the same seed. The
         difference is None if none was found.
         """
-        first: dict[int, TrialAnswer] = {}
-        for spec, answer in self._pool.play(*[specs] * self._runs):
+        first: dict[int, TracedResult] = {}
+        for spec, answer in self._pool.run_all(*[specs] * self._runs):
             if self._runs == 1:
                 yield spec, answer, None
             elif spec.seed not in first:
@@ -586,7 +595,7 @@ class Sweep:
             else:
                 yield spec, answer, self._compare(spec, answer, first.pop(spec.seed))
 
-    def _compare(self, spec: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
+    def _compare(self, spec: TrialSpec, a: TracedResult, b: TracedResult) -> RunDifference | None:
         if a.result.digest == b.result.digest and a.hashes == b.hashes:
             return None
         workers = [start_trial_worker(seed) for seed in HASH_SEEDS]

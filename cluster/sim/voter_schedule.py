@@ -14,9 +14,9 @@ from collections.abc import Callable
 from random import Random
 from typing import Final, NamedTuple
 
-from cluster.config import MS, SECOND
-from cluster.sim.faults import Episode, node_names
-from cluster.sim.options import WorldOptions
+from cluster.config import MS, SECOND, TimeUs
+from cluster.sim.faults import TimedFault, node_names
+from cluster.sim.options import SimOptions
 from cluster.values.faults import LastingFault
 
 BEGINS_US: Final = (1_500 * MS, 2 * SECOND)
@@ -39,57 +39,57 @@ class _NodeRoles(NamedTuple):
     minority: list[str]
 
 
-def _late_start_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
+def _late_start_faults(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
     """Generate faults that test a cluster whose minority nodes start late. When those nodes first
     start, one node of the majority has lost its disk, and the rest of the majority is down.
     """
     at += SECOND
     down_us = rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "late start", 0, at + 100 * MS, name) for name in roles.minority),
-        *(Episode(0, "kill", at, down_us, name) for name in roles.holders),
-        Episode(0, "wipe", at, rng.randint(50 * MS, 300 * MS), roles.victim),
+        *(TimedFault(0, "late start", 0, at + 100 * MS, name) for name in roles.minority),
+        *(TimedFault(0, "kill", at, down_us, name) for name in roles.holders),
+        TimedFault(0, "wipe", at, rng.randint(50 * MS, 300 * MS), roles.victim),
     ]
 
 
-def _backup_restore_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
+def _backup_restore_faults(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
     """Generate faults that restore a node from an old backup and start it with `--restored`. At
     that time, every node that knows about its latest writes is down.
     """
     age, down_us = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
     return [
-        Episode(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
-        Episode(0, "restore", at, age + 100 * MS, roles.victim, amount=age),
-        *(Episode(0, "kill", at + age, down_us, name) for name in roles.holders),
+        TimedFault(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
+        TimedFault(0, "restore", at, age + 100 * MS, roles.victim, amount=age),
+        *(TimedFault(0, "kill", at + age, down_us, name) for name in roles.holders),
     ]
 
 
-def _rollback_with_replicas_up(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
+def _rollback_with_replicas_up(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
     """Generate faults that restore a node from an old backup and start it without `--restored`. The
     other nodes that store its latest writes have restarted, but are reachable.
     """
     age = rng.randint(100 * MS, 600 * MS)
     return [
-        Episode(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
-        Episode(0, "rollback", at, age + 200 * MS, roles.victim, amount=age),
-        *(Episode(0, "kill", at + age, 100 * MS, name) for name in roles.holders),
+        TimedFault(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
+        TimedFault(0, "rollback", at, age + 200 * MS, roles.victim, amount=age),
+        *(TimedFault(0, "kill", at + age, 100 * MS, name) for name in roles.holders),
     ]
 
 
-def _rollback_with_replicas_down(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
+def _rollback_with_replicas_down(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
     """Generate faults that restore a node from an old backup and start it without `--restored`. The
     other nodes that store its latest writes are down. The remaining nodes missed those writes, but
     they probed the node before the restore.
     """
     age, down_us = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.minority),
-        Episode(0, "rollback", at, age + 100 * MS, roles.victim, amount=age),
-        *(Episode(0, "kill", at + age, down_us, name) for name in roles.holders),
+        *(TimedFault(0, "cut", at, age, name, ("n1",), 1) for name in roles.minority),
+        TimedFault(0, "rollback", at, age + 100 * MS, roles.victim, amount=age),
+        *(TimedFault(0, "kill", at + age, down_us, name) for name in roles.holders),
     ]
 
 
-def _wrong_founders_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
+def _wrong_founders_faults(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
     """Generate faults that test conflicting configurations. The minority nodes get a different list
     of founding members, and any additional nodes on that list are started. The network is also
     partitioned.
@@ -101,12 +101,15 @@ def _wrong_founders_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Epis
         listed = rng.choice((roles.minority, rng.sample(founders, len(founders))))
     side, down_us = roles.minority + added, rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "misconfigure", at, SECOND + down_us, name, tuple(listed)) for name in side),
-        Episode(0, "partition", at + SECOND, down_us, side[0], tuple(side[1:])),
+        *(
+            TimedFault(0, "misconfigure", at, SECOND + down_us, name, tuple(listed))
+            for name in side
+        ),
+        TimedFault(0, "partition", at + SECOND, down_us, side[0], tuple(side[1:])),
     ]
 
 
-SCENARIOS: Final[tuple[Callable[[_NodeRoles, int, Random], list[Episode]], ...]] = (
+SCENARIOS: Final[tuple[Callable[[_NodeRoles, int, Random], list[TimedFault]], ...]] = (
     _late_start_faults,
     _backup_restore_faults,
     _rollback_with_replicas_up,
@@ -116,7 +119,7 @@ SCENARIOS: Final[tuple[Callable[[_NodeRoles, int, Random], list[Episode]], ...]]
 """The scenarios, which consecutive seeds use in rotation."""
 
 
-def generate_election_faults(options: WorldOptions, rng: Random) -> list[Episode]:
+def generate_election_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate the faults that test majority elections (the `voters` schedule). The seed selects
     the scenario. The returned faults are not yet numbered or sorted.
     """
@@ -139,7 +142,9 @@ def generate_election_faults(options: WorldOptions, rng: Random) -> list[Episode
     return [episode for episode in episodes if episode.at < options.duration_us]
 
 
-def _random_fault(names: list[str], victim: str, at: int, rng: Random) -> Episode:
+def _random_fault(names: list[str], victim: str, at: TimeUs, rng: Random) -> TimedFault:
     kind, lasts = rng.choice(RANDOM_KINDS), rng.randint(100 * MS, 2 * SECOND)
     subject = victim if kind in ("restore", "wipe") else rng.choice(names)
-    return Episode(0, kind, at, lasts, subject, amount=rng.randrange(lasts) * (kind == "restore"))
+    return TimedFault(
+        0, kind, at, lasts, subject, amount=rng.randrange(lasts) * (kind == "restore")
+    )

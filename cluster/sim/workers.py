@@ -82,13 +82,18 @@ WORKER_FACTORY: Final = ContextVar[Callable[[str, type], WorkerHandle[Any, Any]]
 
 
 def start_worker(
-    function: str, reply: type[Reply], *, nice: int = 0, quiet: bool = False, cpu_seconds: int = 0
+    handler_path: str,
+    reply_type: type[Reply],
+    *,
+    nice: int = 0,
+    quiet: bool = False,
+    cpu_seconds: int = 0,
 ) -> WorkerHandle[Any, Reply]:
     """Start a worker of the kind that this platform has. `WorkerProcess` explains the arguments."""
     if (factory := WORKER_FACTORY.get(None)) is not None:
-        return factory(function, reply)
+        return factory(handler_path, reply_type)
     return WorkerProcess[Any, Reply](
-        function, reply, nice=nice, quiet=quiet, cpu_seconds=cpu_seconds
+        handler_path, reply_type, nice=nice, quiet=quiet, cpu_seconds=cpu_seconds
     )
 
 
@@ -218,7 +223,7 @@ class WorkerPool(Generic[Request, Reply]):
         for worker in self._workers:
             worker.stop()
 
-    def play(self, *queues: Iterable[Request]) -> Iterator[tuple[Request, Reply]]:
+    def run_all(self, *queues: Iterable[Request]) -> Iterator[tuple[Request, Reply]]:
         """Run all requests, and yield each with its response in order of completion.
 
         The queues are assigned to the workers round-robin. Raise `WorkerDiedError` if a worker
@@ -271,21 +276,23 @@ def limit_cpu_time(cpu_seconds: int) -> None:
         resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, hard_limit))
 
 
-def load_handler(function: str, tell: ProgressCallback) -> Callable[[bytes], Frame]:
-    """Import `function`, and return a function that converts a request to a frame's type and body.
+def load_handler(handler_path: str, on_progress: ProgressCallback) -> Callable[[bytes], Frame]:
+    """Import `handler_path`, and return a function that converts a request to a frame's type and body.
 
     The annotation of the function's first parameter is the request type. An `on_progress`
-    parameter receives the progress callback, and so does `tell`, its name in earlier releases. If
-    `function` names a class, one instance handles all requests, with `handle_command` or `answer`.
+    parameter receives the progress callback, and so does `on_progress`, its name in earlier releases. If
+    `handler_path` names a class, one instance handles all requests, with `handle_command` or `answer`.
     """
-    module, _, name = function.partition(":")
+    module, _, name = handler_path.partition(":")
     handler: Any = getattr(import_module(module), name)
     if isinstance(handler, type):
         instance: Any = handler()
         handler = getattr(instance, "handle_command", None) or instance.answer
     hints = get_type_hints(handler)
     decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
-    extra_arguments = {keyword: tell for keyword in ("on_progress", "tell") if keyword in hints}
+    extra_arguments = {
+        keyword: on_progress for keyword in ("on_progress", "tell") if keyword in hints
+    }
 
     def respond(request: bytes) -> Frame:
         try:

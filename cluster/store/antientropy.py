@@ -21,7 +21,7 @@ from collections import deque
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from cluster.config import RepairConfig
+from cluster.config import DurationUs, RepairConfig, TimeUs
 from cluster.facts import TreeCompared
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -139,7 +139,7 @@ class AntiEntropy:
             self._due = {n: due for n, due in self._due.items() if n in shared}
         return self._shared
 
-    def comparisons(self) -> tuple[TreeComparison, ...]:
+    def latest_comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the latest tree comparison with each peer that shares a partition with this node."""
         return tuple(
             self._comparisons.get(peer) or TreeComparison(peer, 0, len(shared))
@@ -155,7 +155,7 @@ class AntiEntropy:
         return partition not in self.receiving and self._trees.is_built(partition)
 
     def _record_comparison(
-        self, comparison: TreeComparison, compared: int, round_: ComparisonRound | None
+        self, comparison: TreeComparison, partition_count: int, round_: ComparisonRound | None
     ) -> None:
         """Store the result of a Merkle tree comparison with a peer. Report an event if the
         comparison found differences, or if the trees have become equal.
@@ -163,14 +163,16 @@ class AntiEntropy:
         previous = self._comparisons.get(comparison.peer)
         self._comparisons[comparison.peer] = comparison
         differing_leaves = round_.leaves_differ if round_ is not None else 0
-        became_equal = comparison.clean and (previous is None or not previous.clean)
+        became_equal = comparison.is_in_sync and (previous is None or not previous.is_in_sync)
         if became_equal or differing_leaves:
             duration = self._out.now - round_.started if round_ is not None else 0
             repaired = round_.repaired if round_ is not None else 0
             unresolved = comparison.differing + comparison.unready
             peer = comparison.peer
             self._out.emit(
-                TreeCompared(peer, compared, differing_leaves, repaired, duration, unresolved)
+                TreeCompared(
+                    peer, partition_count, differing_leaves, repaired, duration, unresolved
+                )
             )
 
     # --- scheduling ---------------------------------------------------------------------------
@@ -183,9 +185,9 @@ class AntiEntropy:
         now, config = self._out.now, self._config
         round_ = self._round
         if round_ is not None and now - round_.requested_at >= config.exchange_timeout_us:
-            self._end_round(responded=False)
+            self._end_round(completed=False)
         if self._round is None:
-            self._misplaced.refresh()
+            self._misplaced.rescan_partitions()
             self._start_round()
         self._schedule_tick()
 
@@ -195,19 +197,23 @@ class AntiEntropy:
             due = self._round.requested_at + config.exchange_timeout_us
         else:
             due = min(
-                (self._due_at(p) for p in self._shared_partitions() if self._members.alive(p)),
+                (
+                    self._next_round_at(p)
+                    for p in self._shared_partitions()
+                    if self._members.is_alive(p)
+                ),
                 default=now + config.exchange_period_us,
             )
         due = max(due, self._not_before, now + config.build_pause_us)
         self._out.set_timer(("antientropy",), due)
 
-    def _due_at(self, peer: NodeId) -> int:
+    def _next_round_at(self, peer: NodeId) -> TimeUs:
         due = self._due.get(peer)
         if due is None:
             due = self._due[peer] = self._out.now + self._round_interval(peer)
         return due
 
-    def _round_interval(self, peer: NodeId) -> int:
+    def _round_interval(self, peer: NodeId) -> DurationUs:
         """Return the interval between rounds with `peer`, in microseconds.
 
         The node with the lower name has the shorter interval, so it normally starts the round.
@@ -218,8 +224,8 @@ class AntiEntropy:
     def _start_round(self) -> None:
         now, config = self._out.now, self._config
         partners = self._shared_partitions()
-        alive = [p for p in partners if self._members.alive(p)]
-        due = [p for p in alive if self._due_at(p) <= now]
+        alive = [p for p in partners if self._members.is_alive(p)]
+        due = [p for p in alive if self._next_round_at(p) <= now]
         if not due or now < self._not_before:
             return
         if (
@@ -232,7 +238,7 @@ class AntiEntropy:
         self._postponed_rounds = 0
         peer = min(due, key=lambda p: (self._due[p], p))
         shared = partners[peer]
-        roots = [(p, self._trees.root(p)) for p in shared if self._is_comparable(p)]
+        roots = [(p, self._trees.root_hash(p)) for p in shared if self._is_comparable(p)]
         comparison = TreeComparison(peer, now, len(shared), unready=len(shared) - len(roots))
         self._number += 1
         digest = self._placement.ring.digest
@@ -241,7 +247,9 @@ class AntiEntropy:
         unconfirmed = [
             p for p in self._misplaced.unconfirmed_partitions(peer) if self._trees.is_built(p)
         ]
-        round_.misplaced = {p: self._trees.root(p) for p in unconfirmed[: config.strays_per_round]}
+        round_.misplaced = {
+            p: self._trees.root_hash(p) for p in unconfirmed[: config.strays_per_round]
+        }
         if round_.misplaced:
             self._misplaced.mark_compared(peer, max(round_.misplaced, key=unconfirmed.index))
         # Misplaced copies go first, so that their leaves fit in the response even if many other
@@ -249,7 +257,7 @@ class AntiEntropy:
         roots[:0] = round_.misplaced.items()
         self._members.send(peer, TreeRoots(self._number, digest, tuple(roots)))
 
-    def peer_lost(self, name: NodeId) -> None:
+    def on_peer_lost(self, name: NodeId) -> None:
         if self._round is not None and self._round.peer == name:
             self._abort_round(self._round)
 
@@ -270,7 +278,7 @@ class AntiEntropy:
         have its data.
         """
         pending_owners = [
-            o for o in self._misplaced.owners() if self._misplaced.unconfirmed_partitions(o)
+            o for o in self._misplaced.current_owners() if self._misplaced.unconfirmed_partitions(o)
         ]
         if pending_owners and self._round is None:
             self._due.update(dict.fromkeys(pending_owners, self._out.now))
@@ -278,60 +286,62 @@ class AntiEntropy:
             self._postponed_rounds = self._config.busy_rounds_max
             self._schedule_tick()
 
-    def ring_changed(self) -> None:
+    def on_ring_changed(self) -> None:
         """Reset all comparisons after a change in partition ownership. Partitions that this node
         stores but doesn't own are scheduled for an early comparison.
         """
         self._round = None
         self._comparisons.clear()
-        self._misplaced.ring_changed()
+        self._misplaced.on_ring_changed()
         soon = self._out.now + self._config.quiet_us
-        self._due.update(dict.fromkeys(self._misplaced.owners(), soon))
+        self._due.update(dict.fromkeys(self._misplaced.current_owners(), soon))
         self._schedule_tick()
 
-    def _end_round(self, *, responded: bool) -> None:
+    def _end_round(self, *, completed: bool) -> None:
         """End the current anti-entropy round and schedule the next one.
 
-        `responded` is true if the peer completed every step of the round.
+        `completed` is true if the peer completed every step of the round.
         """
         round_, self._round = self._round, None
         if round_ is None:
             return
         peer, config = round_.peer, self._config
         consecutive = self._consecutive_rounds.pop(peer, 0) + 1
-        if responded:
+        if completed:
             for partition, root in round_.misplaced.items():
-                self._misplaced.confirm_owner(partition, peer, root)
+                self._misplaced.mark_owner_synced(partition, peer, root)
         has_more_work = round_.repaired > 0 or (
-            responded and bool(self._misplaced.unconfirmed_partitions(peer))
+            completed and bool(self._misplaced.unconfirmed_partitions(peer))
         )
         repeat_now = has_more_work and consecutive < config.rounds_in_a_row
         if repeat_now:
             self._consecutive_rounds[peer] = consecutive
         # The next round starts immediately after a repair, and sooner than usual if the trees
         # aren't known to be equal.
-        interval = self._round_interval(peer) // (1 if round_.comparison.clean and responded else 4)
+        interval = self._round_interval(peer) // (
+            1 if round_.comparison.is_in_sync and completed else 4
+        )
         self._due[peer] = self._out.now + (config.build_pause_us if repeat_now else interval)
-        if responded:
+        if completed:
             self._record_comparison(round_.comparison, round_.compared, round_)
 
     # --- initiator ----------------------------------------------------------------------------
 
-    def _matching_round(self, number: int, sender: NodeId) -> ComparisonRound | None:
+    def _matching_round(self, request_id: int, sender: NodeId) -> ComparisonRound | None:
         round_ = self._round
-        if round_ is None or round_.number != number or round_.peer != sender:
+        if round_ is None or round_.number != request_id or round_.peer != sender:
             return None
         if round_.digest != self._placement.ring.digest:
-            self._end_round(responded=False)
+            self._end_round(completed=False)
             return None
         return round_
 
     def _abort_round(self, round_: ComparisonRound | None) -> None:
         if round_ is not None:
-            self._end_round(responded=False)
+            self._end_round(completed=False)
             self._schedule_tick()
 
-    def on_leaves(self, response: TreeLeaves, sender: NodeId) -> None:
+    def on_leaf_hashes(self, response: TreeLeaves, sender: NodeId) -> None:
         """Handle the peer's list of differing partitions, and queue the leaves that need repair."""
         round_ = self._matching_round(response.number, sender)
         if round_ is None or response.refused:
@@ -374,7 +384,7 @@ class AntiEntropy:
         self._send_next_key_page()
 
     def _queue_misplaced_leaves(
-        self, round_: ComparisonRound, partition: int, remote_leaves: tuple[int, ...]
+        self, round_: ComparisonRound, partition: int, remote_hashes: tuple[int, ...]
     ) -> None:
         """Queue the Merkle tree leaves in which this node's leftover copy of a partition differs
         from the owner's copy.
@@ -384,9 +394,9 @@ class AntiEntropy:
         """
         local_leaves = self._trees.leaf_hashes(partition)
         differing_leaves = [
-            i for i, leaf in enumerate(local_leaves) if leaf and remote_leaves[i : i + 1] != (leaf,)
+            i for i, leaf in enumerate(local_leaves) if leaf and remote_hashes[i : i + 1] != (leaf,)
         ]
-        if len(local_leaves) != len(remote_leaves) or any(
+        if len(local_leaves) != len(remote_hashes) or any(
             self._trees.recently_changed(partition, leaf) for leaf in differing_leaves
         ):
             del round_.misplaced[partition]
@@ -402,7 +412,7 @@ class AntiEntropy:
         if round_ is None:
             return
         if not round_.leaves:
-            self._end_round(responded=True)
+            self._end_round(completed=True)
             self._schedule_tick()
             return
         partition, leaf = round_.leaves[0]
@@ -444,11 +454,11 @@ class AntiEntropy:
         number = REPAIR_NUMBERS - self._next_request_number(round_)
         self._members.send(sender, LeafPush(number, round_.digest, partition, tuple(push.items())))
 
-    def on_push_response(self, number: int, sender: NodeId, error: str) -> None:
+    def on_push_response(self, request_id: int, sender: NodeId, error: str) -> None:
         """Handle the peer's response to the records that this node sent it. If the peer stored
         them, continue with the next page.
         """
-        round_ = self._matching_round(REPAIR_NUMBERS - number, sender)
+        round_ = self._matching_round(REPAIR_NUMBERS - request_id, sender)
         if round_ is None or not round_.pushing:
             return
         if error:
@@ -475,7 +485,7 @@ class AntiEntropy:
             return "not an owner"
         return ""
 
-    def on_roots(self, roots: TreeRoots, sender: NodeId) -> None:
+    def on_root_hashes(self, roots: TreeRoots, sender: NodeId) -> None:
         """Respond to a peer's root hashes with the leaves of the partitions that differ."""
         refused = self._rejection_reason(roots, sender)
         busy = self._round is not None and self._round.peer == sender
@@ -491,7 +501,7 @@ class AntiEntropy:
                 continue
             if not self._is_comparable(partition):
                 unready += 1
-            elif self._trees.root(partition) != root:
+            elif self._trees.root_hash(partition) != root:
                 fits = len(differing) < self._config.partitions_per_round
                 differing.append((partition, self._trees.leaf_hashes(partition) if fits else ()))
         shared = len(self._shared_partitions().get(sender, ()))
@@ -500,7 +510,7 @@ class AntiEntropy:
             self._record_comparison(TreeComparison(sender, self._out.now, shared), shared, None)
         self._respond_when_durable(sender, TreeLeaves(roots.number, "", unready, tuple(differing)))
 
-    def on_keys(self, keys: LeafKeys, sender: NodeId) -> None:
+    def on_leaf_keys(self, keys: LeafKeys, sender: NodeId) -> None:
         """Compare a peer's page of keys with the local data, and respond. The response contains the
         records that differ and lists the keys that this node lacks.
         """
@@ -510,7 +520,7 @@ class AntiEntropy:
         if refused:
             self._respond(sender, LeafRecords(keys.number, refused))
         else:
-            self._respond_when_durable(sender, self._leaves.compare(keys))
+            self._respond_when_durable(sender, self._leaves.find_differences(keys))
 
     def on_push(self, push: LeafPush, sender: NodeId) -> None:
         """Merge the records that a peer pushed, and acknowledge them when they are on disk."""

@@ -35,7 +35,7 @@ from cluster.store.ring import partition_of
 from cluster.store.writes import Writes
 from cluster.values.crdt import is_removal, needs_read_first
 from cluster.values.members import NodeId
-from cluster.values.rooms import room_of
+from cluster.values.rooms import room_name_from_key
 from cluster.values.typed_records import is_reserved_type
 
 _RESERVED_KEY = Refusal(
@@ -77,7 +77,7 @@ class Coordinator:
         """Time when the shared operation timer fires, in microseconds, or 0 if the timer isn't set.
         """
 
-    def request(self, reply_to: ReplyTo, request: DataRequest) -> None:
+    def handle_request(self, reply_to: ReplyTo, request: DataRequest) -> None:
         """Handle a request from a client, or a request that another node has forwarded."""
         refusal = self._check_request(request)
         if isinstance(request, GetRequest):
@@ -85,7 +85,7 @@ class Coordinator:
                 self.operations.send_response(reply_to, self._read_local(request.key))
                 return
         elif refusal is None and not (reply_to.internal or reply_to.node):
-            refusal = None if room_of(request.key) is None else _RESERVED_KEY
+            refusal = None if room_name_from_key(request.key) is None else _RESERVED_KEY
         if refusal is not None:
             self.operations.send_response(reply_to, refusal)
             return
@@ -93,11 +93,11 @@ class Coordinator:
         partition = partition_of(request.key, ring.partitions)
         op = self.operations.begin(reply_to, request, partition, ring.owners[partition])
         forwarded = reply_to.node and not reply_to.relayed
-        previous_causes = self._out.set_causes(op.causes) if op.causes else None
+        previous_causes = self._out.swap_causes(op.causes) if op.causes else None
         if forwarded or self.policy.admit_operation(op):
             self.execute(op)
         if previous_causes is not None:
-            self._out.set_causes(previous_causes)
+            self._out.swap_causes(previous_causes)
         if not self._timer_due:
             self._schedule_timeout_check()
 
@@ -109,20 +109,22 @@ class Coordinator:
             and needs_read_first(request.update)
             # The other architectures apply updates to their only replica.
             and self._placement.uses_fallbacks
-            and self.writes.applies_locally(op)
+            and self.writes.should_apply_locally(op)
         ):
-            self._read_first(op, request)
+            self._read_before_update(op, request)
         else:
             self._contact_replicas(op)
 
-    def _read_first(self, op: Operation, request: UpdateRequest) -> None:
+    def _read_before_update(self, op: Operation, request: UpdateRequest) -> None:
         read = self.operations.begin_internal_read(
-            op, lambda result: self._after_read(op, request, result)
+            op, lambda result: self._update_after_read(op, request, result)
         )
         read.all_owners = is_removal(request.update)
         self._contact_replicas(read)
 
-    def _after_read(self, op: Operation, request: UpdateRequest, result: ClientResponse) -> None:
+    def _update_after_read(
+        self, op: Operation, request: UpdateRequest, result: ClientResponse
+    ) -> None:
         if op.answered or not op.awaited_read:
             return
         op.awaited_read = 0
@@ -131,9 +133,9 @@ class Coordinator:
             return
         if isinstance(result, ReadResponse):
             op.versions = result.versions
-        previous_causes = self._out.set_causes(op.causes)
+        previous_causes = self._out.swap_causes(op.causes)
         self._contact_replicas(op)
-        self._out.set_causes(previous_causes)
+        self._out.swap_causes(previous_causes)
         self._ensure_timer_by(op.executing_since + self._config.replica_timeout_us)
 
     def _fail_after_failed_read(self, op: Operation, reason: str) -> None:
@@ -224,11 +226,11 @@ class Coordinator:
         self._timer_due = due
         self._out.set_timer(("ops",), due)
 
-    def _ensure_timer_by(self, due: int) -> None:
-        """Make sure that the timer for pending operations fires no later than the time `due`."""
-        if self._timer_due > due:
-            self._timer_due = due
-            self._out.set_timer(("ops",), due)
+    def _ensure_timer_by(self, deadline_us: int) -> None:
+        """Make sure that the timer for pending operations fires no later than the time `deadline_us`."""
+        if self._timer_due > deadline_us:
+            self._timer_due = deadline_us
+            self._out.set_timer(("ops",), deadline_us)
 
     def check_timeouts(self) -> None:
         """Replace slow replicas with fallback nodes, and fail the operations that have timed out."""
@@ -271,13 +273,13 @@ class Coordinator:
                 self.reads.send_speculative_read(op)
 
     def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
-        self._out.set_causes(op.causes)
+        self._out.swap_causes(op.causes)
         if isinstance(op.request, GetRequest):
-            self.reads.replace(op, unresponsive_node)
+            self.reads.replace_replica(op, unresponsive_node)
         else:
             self.writes.replace_replica(op, op.request, unresponsive_node)
 
-    def peer_lost(self, name: NodeId) -> None:
+    def on_peer_lost(self, name: NodeId) -> None:
         """Handle a lost connection to a node. Every operation that is waiting for that node
         continues with another replica.
         """

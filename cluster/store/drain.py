@@ -124,7 +124,7 @@ class Drain:
             self._started_at = self._out.now
             self._initial_ring = self._placement.ring
             self._initial_partitions = set(self._placement.owned_partitions())
-            self._members.drain(on=True)
+            self._members.set_draining(draining=True)
             self._hints.is_draining = True
         self._done = False
         self._alone_since = 0
@@ -137,8 +137,8 @@ class Drain:
         if self.is_active and not self._leaving:
             self.is_active = False
             self._hints.is_draining = False
-            self._members.drain(on=False)
-            self._emit_ended("undone")
+            self._members.set_draining(draining=False)
+            self._emit_drain_ended("undone")
             self._owners.clear()
             self._fetched_by.clear()
 
@@ -170,9 +170,9 @@ class Drain:
         if not self.is_active or self._done:
             return
         now = self._out.now
-        self._poll_owners()
+        self._poll_new_owners()
         self._update_progress()
-        alone = not any(self._members.alive(n) for n in self._members.ring_members())
+        alone = not any(self._members.is_alive(n) for n in self._members.ring_members())
         self._alone_since = (self._alone_since or now) if alone else 0
         if not self._progress.waiting_on:
             self._finish("drained")
@@ -192,20 +192,20 @@ class Drain:
             return
         self._done = outcome == "drained"
         self._update_progress()
-        self._emit_ended(outcome)
+        self._emit_drain_ended(outcome)
         if self._leaving:
             self.on_leave(outcome)
 
-    def _emit_ended(self, outcome: DrainOutcome) -> None:
+    def _emit_drain_ended(self, outcome: DrainOutcome) -> None:
         self._out.emit(DrainEnded(outcome, self._progress, self._out.now - self._started_at))
 
-    def _poll_owners(self) -> None:
+    def _poll_new_owners(self) -> None:
         ring = self._placement.ring
         if self._out.name in ring.members:
             return
         assignments = self._assign_partitions()
         for name in ring.members:
-            if not self._members.alive(name):
+            if not self._members.is_alive(name):
                 continue
             owner = self._owners.setdefault(name, _OwnerProgress())
             self._number += 1
@@ -225,7 +225,7 @@ class Drain:
         for partition, owners in enumerate(ring.owners):
             if partition in self._fetched_by or not self._records.keys(partition):
                 continue
-            live = [n for n in owners if self._members.alive(n)]
+            live = [n for n in owners if self._members.is_alive(n)]
             previous_owners = self._initial_ring.owners[partition]
             recipient = min(live, key=lambda n: n in previous_owners, default=None)
             if recipient is not None:
@@ -255,7 +255,7 @@ class Drain:
         ]
         if self._out.name in ring.members:
             blocker = f"the ring to exclude {self._out.name}"
-            if not any(self._members.alive(n) for n in self._members.ring_members()):
+            if not any(self._members.is_alive(n) for n in self._members.ring_members()):
                 blocker = "another node to take over"
             blockers = [blocker] * len(partitions)
         else:
@@ -274,7 +274,7 @@ class Drain:
         """
         ring = self._placement.ring
         owners = ring.owners[partition]
-        live = [n for n in owners if self._members.alive(n)]
+        live = [n for n in owners if self._members.is_alive(n)]
         for name in live:
             owner = self._owners.get(name)
             if owner is None or owner.digest != ring.digest:
@@ -346,7 +346,7 @@ class GracefulLeave:
 
     def notify_members(self) -> None:
         """Send pending membership updates to every live member immediately."""
-        for name in self._members.others(MemberState.SUSPECT):
+        for name in self._members.peers(MemberState.SUSPECT):
             self._send_gossip(name)
 
     def on_drain_ended(self, outcome: DrainOutcome) -> None:

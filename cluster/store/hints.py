@@ -102,13 +102,15 @@ class Hints:
         for target in self._hints_by_target:
             self._schedule_retry(target)
 
-    def _add_hint(self, target: NodeId, location: HintKey, at: int) -> None:
+    def _add_hint(self, target: NodeId, location: HintKey, created_us: int) -> None:
         hints = self._hints_by_target.setdefault(target, {})
         self._last_stamp += 1
         existing = hints.get(location)
         if existing is None:
             self._target_counts[location] = self._target_counts.get(location, 0) + 1
-        hints[location] = _Hint(existing.at if existing is not None else at, self._last_stamp)
+        hints[location] = _Hint(
+            existing.at if existing is not None else created_us, self._last_stamp
+        )
 
     def _remove_hint(self, target: NodeId, location: HintKey) -> list[DiskWrite]:
         """Remove a hint from the index, and return the disk writes that the caller must persist."""
@@ -199,7 +201,7 @@ class Hints:
         the batch to other nodes.
         """
         hints = self._hints_by_target.get(target)
-        is_down = not self._members.alive(target)
+        is_down = not self._members.is_alive(target)
         if not hints or target in self._batches or (is_down and not self.is_draining):
             return
         batch = _HintBatch(self._out.now, {}, [], is_down)
@@ -212,7 +214,7 @@ class Hints:
             if record is None:
                 drops += self._remove_hint(target, location)
                 continue
-            recipient = self._find_other_hint_node(partition, target) if is_down else target
+            recipient = self._find_fallback_node(partition, target) if is_down else target
             if recipient is None:
                 continue
             self._request_counter += 1
@@ -229,24 +231,24 @@ class Hints:
         if batch.waiting:
             self._batches[target] = batch
 
-    def _find_other_hint_node(self, partition: int, target: NodeId) -> NodeId | None:
+    def _find_fallback_node(self, partition: int, target: NodeId) -> NodeId | None:
         """Return another live node that can store a hint for `target`, preferring owners to
         fallback nodes.
         """
         for name in self._placement.ring.preference_list(partition):
-            if name not in (target, self._out.name) and self._members.alive(name):
+            if name not in (target, self._out.name) and self._members.is_alive(name):
                 return name
         return None
 
-    def on_write_response(self, number: int, error: str) -> None:
+    def on_write_response(self, request_id: int, error: str) -> None:
         """Handle the response to one delivered hint, and send the next batch when this batch is
         complete.
         """
-        target = self._target_by_request.pop(number, None)
+        target = self._target_by_request.pop(request_id, None)
         batch = self._batches.get(target) if target is not None else None
-        if target is None or batch is None or number not in batch.waiting:
+        if target is None or batch is None or request_id not in batch.waiting:
             return
-        sent = batch.waiting.pop(number)
+        sent = batch.waiting.pop(request_id)
         if error:
             batch.refused = True
         else:
@@ -290,14 +292,14 @@ class Hints:
                     self._schedule_retry(write.target)
                 self._add_hint(write.target, (write.partition, write.key), self._out.now)
 
-    def peer_lost(self, name: NodeId) -> None:
+    def on_peer_lost(self, name: NodeId) -> None:
         """End the batch in flight after the connection to its target is lost. Unacknowledged hints
         are sent again later.
         """
         if name in self._batches:
             self._finish_batch(name)
 
-    def ring_changed(self, new: Ring) -> None:
+    def on_ring_changed(self, new: Ring) -> None:
         ring_members = set(new.members)
         for target in [t for t in self._hints_by_target if t not in ring_members]:
             self._reassign_hints(target, new)

@@ -43,29 +43,29 @@ class MerkleLeaves:
         self._records = records
 
     def read_page(
-        self, partition: int, leaf: int, after: bytes
+        self, partition: int, leaf: int, after_key: bytes
     ) -> tuple[list[tuple[bytes, Versions]], ScanCursor]:
-        """Return a page of a leaf's records after the key `after`, and the last key of that page.
+        """Return a page of a leaf's records after the key `after_key`, and the last key of that page.
 
         The returned key is empty if the page reaches the end of the leaf.
         """
         config = self._config
         leaves = config.tree_leaves
-        rows = self._records.leaf(partition, leaf, leaves, after, config.page_bytes)
+        rows = self._records.leaf(partition, leaf, leaves, after_key, config.page_bytes)
         del rows[config.keys_per_message :]
         has_more = bool(rows) and bool(self._records.leaf(partition, leaf, leaves, rows[-1][0], 1))
         upto = rows[-1][0] if has_more else b""
         return [(key, record.versions) for key, record in rows], upto
 
-    def compare(self, keys: LeafKeys) -> LeafRecords:
+    def find_differences(self, peer_keys: LeafKeys) -> LeafRecords:
         """Compare a peer's page of keys with local data. Return the records that differ and the
         keys that this node lacks.
         """
-        rows, end = self.read_page(keys.partition, keys.leaf, keys.after)
+        rows, end = self.read_page(peer_keys.partition, peer_keys.leaf, peer_keys.after)
         # The two pages can end at different keys, so the response covers only their overlap.
-        upto = min((e for e in (end, keys.upto) if e), key=scan_position, default=b"")
+        upto = min((e for e in (end, peer_keys.upto) if e), key=scan_position, default=b"")
         last_position = scan_position(upto) if upto else None
-        remote_fingerprints = dict(keys.keys)
+        remote_fingerprints = dict(peer_keys.keys)
         records: list[tuple[bytes, Versions]] = []
         for key, versions in rows:
             if last_position is not None and scan_position(key) > last_position:
@@ -77,7 +77,7 @@ class MerkleLeaves:
             for key in remote_fingerprints
             if last_position is None or scan_position(key) <= last_position
         )
-        return LeafRecords(keys.number, "", upto, tuple(records), wanted)
+        return LeafRecords(peer_keys.number, "", upto, tuple(records), wanted)
 
 
 ROW_BYTES: Final = 64
@@ -119,12 +119,12 @@ class MerkleTrees:
     """A node's Merkle trees. A partition without data has no stored tree, and its root hash is 0."""
 
     def __init__(
-        self, out: Outbox, config: RepairConfig, records: Records, partitions: int
+        self, out: Outbox, config: RepairConfig, records: Records, partition_count: int
     ) -> None:
         self._out = out
         self._config = config
         self._records = records
-        self._partitions = partitions
+        self._partitions = partition_count
         self._empty: array[int] = array("Q", bytes(8 * config.tree_leaves))
         self._leaves: dict[int, array[int]] = {}
         self._roots: dict[int, int] = {}
@@ -148,7 +148,7 @@ class MerkleTrees:
         """Return whether the tree of a partition covers all of its data on disk."""
         return partition not in self._invalid
 
-    def root(self, partition: int) -> int:
+    def root_hash(self, partition: int) -> int:
         """Return the 64-bit root hash of a partition, which is 0 if the partition is empty."""
         return self._roots.get(partition, 0)
 
@@ -243,7 +243,7 @@ class MerkleTrees:
         if now >= self._rebuild_at:
             self._rebuild_at = now + self._config.rebuild_period_us
             nonempty_partitions = (
-                p for p in range(self._partitions) if self._records.keys(p) or self.root(p)
+                p for p in range(self._partitions) if self._records.keys(p) or self.root_hash(p)
             )
             queued = set(self._queue)
             self._queue.extend(p for p in nonempty_partitions if p not in queued)
@@ -255,7 +255,7 @@ class MerkleTrees:
             self._out.emit(TreeRebuilt(totals.partitions, totals.keys, totals.corrected_leaves))
         self._schedule_tick()
 
-    def _hash_next_page(self, byte_budget: int) -> int:
+    def _hash_next_page(self, byte_budget: int) -> BytesRead:
         """Add the next page of records to the current build, and return the approximate number of
         bytes read.
         """
@@ -272,10 +272,10 @@ class MerkleTrees:
             cost += ROW_BYTES + sum(len(s.value or b"") for s in record.versions.siblings)
         self._totals.keys += len(rows)
         if not rows:
-            self._finish(build)
+            self._finish_build(build)
         return cost
 
-    def _finish(self, build: _TreeBuild) -> None:
+    def _finish_build(self, build: _TreeBuild) -> None:
         partition = build.partition
         self._build = None
         self._totals.partitions += 1

@@ -59,7 +59,7 @@ class MisplacedCopies:
         incomplete.
         """
 
-    def refresh(self) -> None:
+    def rescan_partitions(self) -> None:
         """Recompute the list of misplaced partitions. This runs periodically and after a ring
         change.
         """
@@ -69,14 +69,14 @@ class MisplacedCopies:
         self.partitions = tuple(p for p in partitions if p not in owned and keys(p))
         self._dropping = {p: at for p, at in self._dropping.items() if p in self.partitions}
 
-    def ring_changed(self) -> None:
+    def on_ring_changed(self) -> None:
         """Handle a change in partition ownership. Earlier confirmations that an owner has this
         node's data are discarded, because those nodes might no longer be owners.
         """
         self._confirmations.clear()
         self._last_compared.clear()
         self._dropping.clear()
-        self.refresh()
+        self.rescan_partitions()
 
     def unconfirmed_partitions(self, owner: NodeId) -> list[int]:
         """Return the partitions that still have to be compared with the node `owner`, in
@@ -87,7 +87,7 @@ class MisplacedCopies:
         """
         owners = self._placement.ring.owners
         partitions = [
-            p for p in self.partitions if owner in owners[p] and not self._is_confirmed(p, owner)
+            p for p in self.partitions if owner in owners[p] and not self._owner_has_data(p, owner)
         ]
         last_compared = self._last_compared.get(owner, -1)
         return sorted(partitions, key=lambda p: (p <= last_compared, p))
@@ -97,9 +97,9 @@ class MisplacedCopies:
         partition is on their disks.
         """
         owners = self._placement.ring.owners[partition]
-        return sum(self._is_confirmed(partition, owner) for owner in owners)
+        return sum(self._owner_has_data(partition, owner) for owner in owners)
 
-    def owners(self) -> list[NodeId]:
+    def current_owners(self) -> list[NodeId]:
         """Return the sorted names of the nodes that own this node's leftover partitions. A leftover
         partition is one that this node stores but doesn't own.
         """
@@ -111,23 +111,25 @@ class MisplacedCopies:
         """
         self._last_compared[owner] = partition
 
-    def _is_confirmed(self, partition: int, owner: NodeId) -> bool:
+    def _owner_has_data(self, partition: int, owner: NodeId) -> bool:
         if partition in self._dropping:
             return True
         root, owners = self._confirmations.get(partition, (0, frozenset[NodeId]()))
-        return owner in owners and root == self._trees.root(partition)
+        return owner in owners and root == self._trees.root_hash(partition)
 
-    def confirm_owner(self, partition: int, owner: NodeId, root: int) -> None:
+    def mark_owner_synced(self, partition: int, owner: NodeId, root_hash: int) -> None:
         """Record that the node `owner` has stored all data from this node's copy of a partition.
-        `root` is the Merkle root hash of the copy that was confirmed.
+        `root_hash` is the Merkle root hash of the copy that was confirmed.
 
         This node starts to delete its copy when every owner has confirmed the current root hash.
         """
-        if partition not in self.partitions or self._trees.root(partition) != root:
+        if partition not in self.partitions or self._trees.root_hash(partition) != root_hash:
             return
-        previous_root, confirmed_owners = self._confirmations.get(partition, (root, set[NodeId]()))
-        owners = {owner} | (confirmed_owners if previous_root == root else set[NodeId]())
-        self._confirmations[partition] = (root, owners)
+        previous_root, confirmed_owners = self._confirmations.get(
+            partition, (root_hash, set[NodeId]())
+        )
+        owners = {owner} | (confirmed_owners if previous_root == root_hash else set[NodeId]())
+        self._confirmations[partition] = (root_hash, owners)
         placement = self._placement
         if owners >= set(placement.ring.owners[partition]) and placement.has_quorum_of_members():
             self._confirmations.pop(partition)
@@ -135,7 +137,7 @@ class MisplacedCopies:
                 self._dropping[partition] = (0, b"")
                 self._out.set_timer(("misplaced",), self._out.now)
 
-    def tick(self) -> None:
+    def delete_next_page(self) -> None:
         """Delete the next page of records from a leftover copy of a partition. A copy is deleted
         only after every owner has confirmed that it has the data.
         """
@@ -155,6 +157,6 @@ class MisplacedCopies:
         else:
             del self._dropping[partition]
             self._out.emit(CopiesDropped(partition, deleted))
-            self.refresh()
+            self.rescan_partitions()
         if self._dropping:
             self._out.set_timer(("misplaced",), self._out.now + self._config.build_pause_us)

@@ -189,8 +189,8 @@ class Latencies:
         return rates
 
 
-def _bucket_durations(durations: list[int]) -> DurationBuckets:
-    return dict(Counter(map(duration_bucket_index, durations))) if durations else {}
+def _bucket_durations(durations_us: list[int]) -> DurationBuckets:
+    return dict(Counter(map(duration_bucket_index, durations_us))) if durations_us else {}
 
 
 def _percentile(sorted_values: list[int], percent: int) -> int:
@@ -256,7 +256,7 @@ class OpenOperations:
             return True
         return self._out.may_trace(MESSAGES_PER_OPERATION)
 
-    def open_background_copy(self, op: Operation) -> Operation:
+    def begin_suboperation(self, op: Operation) -> Operation:
         """Open a copy of an operation that runs in the background, with its own full timeout.
 
         The client of the original operation doesn't have to wait for the copy.
@@ -280,7 +280,7 @@ class OpenOperations:
         """Create the internal read that runs before a CRDT update. The read isn't counted as a
         client operation.
         """
-        read = self.open_background_copy(op)
+        read = self.begin_suboperation(op)
         read.request = GetRequest(op.request.key)
         read.on_result = on_result
         op.awaited_read = read.number

@@ -16,7 +16,7 @@ from cluster.config import Config
 from cluster.facts import RingChanged
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
-from cluster.store.ring import Ring, build_layout
+from cluster.store.ring import Ring, build_architecture_ring
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import RingTable
 
@@ -52,14 +52,14 @@ class Placement:
         self._readers: dict[int, tuple[NodeId, ...]] = {}
 
     def _build_ring(self, names: tuple[NodeId, ...]) -> Ring:
-        return build_layout(self._config.architecture, self._config.ring, names)
+        return build_architecture_ring(self._config.architecture, self._config.ring, names)
 
-    def restore(self, names: tuple[NodeId, ...]) -> None:
+    def restore_ring(self, members: tuple[NodeId, ...]) -> None:
         """Rebuild the ring from the member names that were saved before a restart."""
-        self.ring = self._build_ring(names)
+        self.ring = self._build_ring(members)
         self._cache_version = -1
 
-    def members_changed(self) -> None:
+    def schedule_ring_rebuild(self) -> None:
         self._out.set_timer(("ring",), self._out.now + self._config.ring.settle_us)
 
     def rebuild_ring(self) -> None:
@@ -81,7 +81,7 @@ class Placement:
         self._out.emit(RingChanged(self.ring_table(), gained, len(owned_before - owned_after)))
         self.on_changed(old, self.ring)
 
-    def is_alone(self) -> bool:
+    def is_only_member(self) -> bool:
         """Return whether the ring was built without any other member. With a fixed master, a ring
         that was built from several members can also have only one owner.
         """
@@ -137,17 +137,17 @@ class Placement:
             unavailable = [o for o in owners if not self._members.is_alive_or_suspect(o)]
             chosen = [WriteTarget(owner) for owner in owners if owner not in unavailable]
             if unavailable:
-                chosen += map(WriteTarget, self.fallbacks(partition), unavailable)
+                chosen += map(WriteTarget, self.fallback_nodes(partition), unavailable)
             cached = self._targets[partition] = tuple(chosen)
         return cached
 
-    def fallbacks(self, partition: int) -> list[NodeId]:
+    def fallback_nodes(self, partition: int) -> list[NodeId]:
         """Return the live members that don't own the partition, in fallback order."""
         if not self.uses_fallbacks:
             return []
         ring = self.ring
         non_owners = ring.preference_list(partition)[ring.replicas :]
-        return [name for name in non_owners if self._members.alive(name)]
+        return [name for name in non_owners if self._members.is_alive(name)]
 
     def read_targets(self, partition: int) -> tuple[NodeId, ...]:
         """Return the nodes that a read queries, in order: this node, live owners, suspects and
@@ -164,8 +164,8 @@ class Placement:
             owners = self.ring.owners[partition]
             me = self._members.me
             live = [n for n in owners if n == me]
-            others = [n for n in owners if n != me and self._members.alive(n)]
+            others = [n for n in owners if n != me and self._members.is_alive(n)]
             live += sorted(others, key=lambda name: (name < me, name))
             live += [n for n in owners if self._members.state(n) is MemberState.SUSPECT]
-            cached = self._readers[partition] = (*live, *self.fallbacks(partition))
+            cached = self._readers[partition] = (*live, *self.fallback_nodes(partition))
         return cached

@@ -158,7 +158,7 @@ class SourceSelector:
         self._fetched: dict[NodeId, set[int]] = {}
         """For each draining member, the partitions whose data this node has fetched completely."""
 
-    def ring_changed(self, new: Ring) -> None:
+    def on_ring_changed(self, new: Ring) -> None:
         """Update the record of fetched partitions after a ring change.
 
         If a draining member has rejoined the ring, it receives new writes again. Its partitions
@@ -189,7 +189,7 @@ class SourceSelector:
         if transfer.only_drainers or len(transfer.merged) >= self.count_sources_needed():
             return True
         owners = set(self._placement.ring.owners[transfer.partition]) - {self._out.name}
-        live_members = set(self._members.others(MemberState.ALIVE))
+        live_members = set(self._members.peers(MemberState.ALIVE))
         fetched_from = transfer.asked | transfer.merged
         return owners <= fetched_from and live_members <= fetched_from
 
@@ -214,7 +214,7 @@ class SourceSelector:
             name
             for name in transfer.drainers
             if name not in ring_members
-            and self._members.alive(name)
+            and self._members.is_alive(name)
             and not self.has_fetched(name, partition)
         }
 
@@ -228,13 +228,13 @@ class SourceSelector:
         if drainers or transfer.only_drainers:
             return min(drainers, key=lambda n: n in transfer.unresponsive, default=None)
         ranked = self._placement.ring.preference_list(transfer.partition)
-        alive = self._members.others(MemberState.ALIVE)
+        alive = self._members.peers(MemberState.ALIVE)
         fetched_from = transfer.asked | transfer.merged
         names = [n for n in ranked if n in alive and n not in fetched_from]
         names += [n for n in alive if n not in ranked and n not in fetched_from]
         return min(names, key=lambda n: n in transfer.unresponsive, default=None)
 
-    def is_recheck(self, transfer: PartitionTransfer) -> bool:
+    def is_repeat_fetch(self, transfer: PartitionTransfer) -> bool:
         """Return whether this node is querying a source that has already sent an incomplete copy of
         the partition. Such a source should send data again only if its copy is now complete.
         """
@@ -243,10 +243,10 @@ class SourceSelector:
             and transfer.source not in self.unfetched_draining_nodes(transfer)
         )
 
-    def describe_wait(self, transfer: PartitionTransfer) -> str:
+    def describe_wait_reason(self, transfer: PartitionTransfer) -> str:
         """Describe what a transfer is waiting for after it has tried every live member."""
         owners = self._placement.ring.owners[transfer.partition]
-        down_owners = [n for n in owners if n != self._out.name and not self._members.alive(n)]
+        down_owners = [n for n in owners if n != self._out.name and not self._members.is_alive(n)]
         incomplete_owners = [n for n in owners if n in transfer.asked]
         if down_owners:
             return f"{down_owners[0]} to return"

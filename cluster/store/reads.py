@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from cluster.config import DataConfig
+from cluster.config import DataConfig, DurationUs
 from cluster.facts import ReadRepaired
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, ReadResponse, Refusal, ReplicaRead, ReplicaWrite
@@ -93,11 +93,11 @@ class Reads:
         if node == self._out.name:
             versions = self._replica.read(op.partition, key)
             receiving, owner = op.partition in self.receiving, self._placement.owns(op.partition)
-            self.value(op.number, node, versions, receiving=receiving, owner=owner)
+            self.on_replica_response(op.number, node, versions, receiving=receiving, owner=owner)
             return
         self._operations.send(op, node, ReplicaRead(op.number, op.partition, key))
 
-    def value(
+    def on_replica_response(
         self, number: int, node: NodeId, versions: Versions, *, receiving: bool, owner: bool
     ) -> None:
         """Handle a replica's response to a read. `owner` is true if the replica owns the partition
@@ -151,14 +151,14 @@ class Reads:
         if op.answered:
             return
         if self._has_quorum(op) and not (op.saw_incomplete_replica and op.pending):
-            if not (op.all_owners and self._awaits_owner(op)):
+            if not (op.all_owners and self._is_waiting_for_owner(op)):
                 self._finish_with_quorum(op)
         elif not op.pending:
             self._query_next_replica(op)
             if not op.pending and not op.answered:
                 self._fail(op)
 
-    def _awaits_owner(self, op: Operation) -> bool:
+    def _is_waiting_for_owner(self, op: Operation) -> bool:
         """Return whether a read is still waiting for one of the key's owners. An owner that has
         timed out doesn't count.
         """
@@ -223,7 +223,7 @@ class Reads:
         The result includes members that weren't queried because they returned after the read
         started or haven't rejoined the ring yet.
         """
-        members, alive = self._placement.ring.members, self._members.alive
+        members, alive = self._placement.ring.members, self._members.is_alive
         not_queried: set[NodeId] = set()
         if self._placement.uses_fallbacks:
             not_queried = {*members, *self._members.ring_members()} - set(op.readers)
@@ -235,7 +235,7 @@ class Reads:
         ]
         return tuple(unreachable) if len(unreachable) >= self._write_quorum() else ()
 
-    def speculation_delay(self) -> int:
+    def speculation_delay(self) -> DurationUs:
         """Return how long a read waits before it sends a speculative request, in microseconds."""
         config = self._config
         usual = self._operations.latencies.get_p99_us
@@ -249,7 +249,7 @@ class Reads:
             self._operations.latencies.speculated += 1
             self._query_next_replica(op)
 
-    def replace(self, op: Operation, unresponsive_node: NodeId) -> None:
+    def replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
         """Continue a read without an unresponsive replica. A late response from that replica still
         counts.
         """

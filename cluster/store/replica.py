@@ -12,20 +12,27 @@ from collections.abc import Callable, Iterator
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest
-from cluster.outbox import OnDisk, Outbox, format_key
+from cluster.outbox import OnPersisted, Outbox, format_key
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
-from cluster.values.rooms import FENCED, NO_TOKEN, Token, fencing_token, format_fence_error, room_of
-from cluster.values.typed_records import UpdateRejection, is_reserved_type, update_versions
+from cluster.values.rooms import (
+    FENCED,
+    NO_TOKEN,
+    Token,
+    find_blocking_token,
+    format_fence_error,
+    room_name_from_key,
+)
+from cluster.values.typed_records import UpdateRejection, apply_crdt_update, is_reserved_type
 from cluster.values.versions import (
     EMPTY,
     Record,
     Versions,
-    actor_for_write,
+    actor_id_for_write,
     merge,
     put,
     total_value_bytes,
@@ -142,7 +149,7 @@ class Replica:
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see
-        `retire_version_actors`).
+        `retire_writer_ids`).
         """
 
     def read(self, partition: int, key: bytes) -> Versions:
@@ -154,7 +161,7 @@ class Replica:
         """Return whether this node owns the partition in its current ring."""
         return self._placement.owns(partition)
 
-    def retire_version_actors(self) -> None:
+    def retire_writer_ids(self) -> None:
         """Stop using this node's existing writer IDs (actors in version vectors) after a failed
         disk write.
 
@@ -169,18 +176,18 @@ class Replica:
         partition: int,
         request: WriteRequest,
         hint_for: NodeId,
-        on_stored: OnDisk,
-        observed: Versions = EMPTY,
-        on_repeat: Callable[[Receipts], None] | None = None,
+        on_stored: OnPersisted,
+        read_versions: Versions = EMPTY,
+        on_duplicate: Callable[[Receipts], None] | None = None,
     ) -> Versions | Refusal:
         """Assign a version to a client's write, store the write, and return the key's new versions.
 
         If the method returns a `Refusal`, nothing was stored. Hint capacity is checked first,
-        because a write that this node rejects must not be sent to other replicas. `observed` is the
+        because a write that this node rejects must not be sent to other replicas. `read_versions` is the
         result of a read, which is merged into the local record before the write is applied.
 
         If an earlier attempt of the write has been applied, the write gets no new version, and
-        `on_repeat` receives the receipts of that attempt.
+        `on_duplicate` receives the receipts of that attempt.
         """
         key = request.key
         hint_targets = self._hint_targets(partition, hint_for)
@@ -188,16 +195,16 @@ class Replica:
             return _TOO_MANY_HINTS
         record = self._records.load(partition, key)
         self._serial += 1
-        actor = actor_for_write(
+        actor = actor_id_for_write(
             record, self._out.name, self._out.epoch, self._serial, self._retired_serial
         )
         before = record.versions if record else self._reaped_keys.last_versions(partition, key)
-        if observed.siblings:
-            before = merge(before, observed)
+        if read_versions.siblings:
+            before = merge(before, read_versions)
         write_id = request.write_id
         if write_id is not None and (applied := self._find_write_receipts(key, before, write_id)):
-            if on_repeat is not None:
-                on_repeat(applied)
+            if on_duplicate is not None:
+                on_duplicate(applied)
             unchanged = with_receipts(before, applied)
             local_actor = record.local_actor if record else ""
             self._store(partition, key, Record(unchanged, local_actor), hint_for, on_stored)
@@ -223,15 +230,15 @@ class Replica:
         self._store(partition, key, Record(after, actor), hint_for, on_stored)
         return after
 
-    def _add_receipts(self, after: Versions, actor: str, request: WriteRequest) -> Versions:
+    def _add_receipts(self, versions: Versions, writer_id: str, request: WriteRequest) -> Versions:
         """Add a write's own receipt and the receipts that it carries to the versions it created."""
         if request.write_id is not None:
-            dot = actor, after.context[actor]
-            receipt = issue_receipt(after.receipts, request.write_id, dot, self._out.now)
-            after = with_receipts(after, (receipt,))
+            dot = writer_id, versions.context[writer_id]
+            receipt = issue_receipt(versions.receipts, request.write_id, dot, self._out.now)
+            versions = with_receipts(versions, (receipt,))
         if isinstance(request, UpdateRequest) or not request.receipts:
-            return after
-        return with_receipts(after, request.receipts)
+            return versions
+        return with_receipts(versions, request.receipts)
 
     def _find_write_receipts(self, key: bytes, versions: Versions, write_id: WriteId) -> Receipts:
         """Return the receipts of a write that `versions` include. The archive can also have receipts
@@ -241,32 +248,35 @@ class Replica:
         return tuple(r for r in found if versions.context.get(r.actor, 0) >= r.counter)
 
     def _apply_request(
-        self, before: Versions, actor: str, request: WriteRequest
+        self, current: Versions, writer_id: str, request: WriteRequest
     ) -> Versions | Refusal:
         now = self._out.now
         match request:
             case PutRequest(_, value, content_type, context):
-                after = put(before, context, actor, value, content_type, now)
+                after = put(current, context, writer_id, value, content_type, now)
                 has_typed_sibling = any(is_reserved_type(s.content_type) for s in after.siblings)
                 return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
-                return put(before, context, actor, None, "", now)
+                return put(current, context, writer_id, None, "", now)
             case UpdateRequest(_, update):
-                result = update_versions(before, actor, update, now, self._out.config.data)
+                result = apply_crdt_update(current, writer_id, update, now, self._out.config.data)
                 if isinstance(result, UpdateRejection):
                     return Refusal(409, "does not fit", f"not written: {result.why}")
                 return result
 
-    def find_fence(self, partition: int, key: bytes, versions: Versions) -> Token:
+    def find_blocking_token(self, partition: int, key: bytes, versions: Versions) -> Token:
         """Check whether a write comes from an outdated owner of a room. Return the newer fencing
         token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
         Only new writes are checked. Versions from hints, anti-entropy and transfers have already
         been accepted by a replica.
         """
-        if room_of(key) is None or (record := self._records.load(partition, key)) is None:
+        if (
+            room_name_from_key(key) is None
+            or (record := self._records.load(partition, key)) is None
+        ):
             return NO_TOKEN
-        return fencing_token(record.versions, versions)
+        return find_blocking_token(record.versions, versions)
 
     def write(
         self,
@@ -274,7 +284,7 @@ class Replica:
         key: bytes,
         versions: Versions,
         hint_for: NodeId = NOBODY,
-        on_stored: OnDisk | None = None,
+        on_stored: OnPersisted | None = None,
     ) -> None:
         """Merge another replica's versions into the local record, and call `on_stored` when the result
         is on disk.
@@ -324,7 +334,12 @@ class Replica:
         return (hint_for,) if hint_for else self._placement.ring.owners[partition]
 
     def _store(
-        self, partition: int, key: bytes, record: Record, hint_for: NodeId, on_stored: OnDisk | None
+        self,
+        partition: int,
+        key: bytes,
+        record: Record,
+        hint_for: NodeId,
+        on_stored: OnPersisted | None,
     ) -> None:
         writes: list[DiskWrite] = [PutRecord(partition, key, record)]
         if not self._placement.owns(partition):
@@ -347,13 +362,15 @@ class Replica:
         self._out.persist(tuple(writes), on_stored)
 
 
-def _find_higher_fencing_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
+def _find_higher_fencing_token(
+    key: bytes, before: Versions, after: Versions, writer_id: str
+) -> Token:
     """Check a new write to a room's record against the stored fencing tokens. Return the higher
     token that blocks the write, or `NO_TOKEN` if the write is allowed.
     """
-    if room_of(key) is None:
+    if room_name_from_key(key) is None:
         return NO_TOKEN
-    counter = after.context[actor]
-    minted = tuple(s for s in after.siblings if (s.actor, s.counter) == (actor, counter))
+    counter = after.context[writer_id]
+    minted = tuple(s for s in after.siblings if (s.actor, s.counter) == (writer_id, counter))
     others = tuple(s for s in after.siblings if s not in minted)
-    return fencing_token(Versions(before.context, others), Versions({}, minted))
+    return find_blocking_token(Versions(before.context, others), Versions({}, minted))

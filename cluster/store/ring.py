@@ -8,7 +8,7 @@ The pairs are ordered across the whole table, not partition by partition, which 
 imbalance and the amount of data that moves.
 
 The ring ignores liveness, so a dead member keeps its partitions. `cluster.membership.membership`
-decides which members are in the ring. `build_layout` also builds the tables for the architectures
+decides which members are in the ring. `build_architecture_ring` also builds the tables for the architectures
 with a master, and `plan_ring_change` previews the effect of joins and drains.
 """
 
@@ -58,7 +58,7 @@ class Ring:
             ranked = self._rankings[partition] = (*owners, *fallbacks)
         return ranked
 
-    def load(self) -> dict[NodeId, int]:
+    def replica_counts(self) -> dict[NodeId, int]:
         """Return the number of partition replicas that each member owns."""
         load = dict.fromkeys(self.members, 0)
         for owners in self.owners:
@@ -67,9 +67,9 @@ class Ring:
         return load
 
 
-def partition_of(key: bytes, partitions: int) -> int:
+def partition_of(key: bytes, partition_count: int) -> int:
     """Return the partition of a key. Each partition is a contiguous range of key hashes."""
-    return key_hash(key) * partitions >> 32
+    return key_hash(key) * partition_count >> 32
 
 
 @lru_cache(maxsize=4_096)
@@ -86,7 +86,7 @@ def ring_digest(members: tuple[NodeId, ...], partitions: int, replicas: int) -> 
     """Return eight hexadecimal digits that identify a member set, partition count and replica
     count.
     """
-    return _digest(str(partitions), members, replicas)
+    return _hash_ring_parameters(str(partitions), members, replicas)
 
 
 def _rendezvous_score(partition: int, member: NodeId) -> int:
@@ -94,13 +94,13 @@ def _rendezvous_score(partition: int, member: NodeId) -> int:
     return int.from_bytes(hashlib.blake2b(data, digest_size=8).digest(), "big")
 
 
-def score_percent(partition: int, member: NodeId) -> int:
+def rendezvous_score_percent(partition: int, member: NodeId) -> int:
     """Return a member's score for a partition, scaled to the range from 0 to 99."""
     return _rendezvous_score(partition, member) * 100 >> 64
 
 
 @lru_cache(maxsize=4_096)
-def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
+def _partitions_by_score(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
     """Return a member's hash score for every partition, best score first.
 
     Each entry is a (negated score, partition, member) tuple. The scores don't depend on the other
@@ -111,16 +111,16 @@ def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int,
 
 @lru_cache(maxsize=256)
 def _compute_ring(
-    members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float
+    members: tuple[NodeId, ...], partitions: int, replicas: int, max_load_ratio: float
 ) -> Ring:
     replica_count = min(replicas, len(members))
-    cap = ceil(partitions * replica_count / max(1, len(members)) * slack)
+    cap = ceil(partitions * replica_count / max(1, len(members)) * max_load_ratio)
     load = dict.fromkeys(members, 0)
     owners: list[list[NodeId]] = [[] for _ in range(partitions)]
     missing = partitions * replica_count
     # The merge is lazy, because only the best few hundred entries are needed even with a thousand
     # members.
-    for _, partition, member in merge(*(_scored_partitions(m, partitions) for m in members)):
+    for _, partition, member in merge(*(_partitions_by_score(m, partitions) for m in members)):
         if len(owners[partition]) < replica_count and load[member] < cap:
             owners[partition].append(member)
             load[member] += 1
@@ -144,15 +144,17 @@ def _compute_ring(
     )
 
 
-def build_ring(members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float) -> Ring:
+def build_ring(
+    members: tuple[NodeId, ...], partitions: int, replicas: int, max_load_ratio: float
+) -> Ring:
     """Return the ring for a member set. The result is cached, so simulated nodes share one
     computation.
     """
-    return _compute_ring(tuple(sorted(members)), partitions, replicas, slack)
+    return _compute_ring(tuple(sorted(members)), partitions, replicas, max_load_ratio)
 
 
-def build_layout(
-    architecture: ArchitectureConfig, ring: RingConfig, names: tuple[NodeId, ...]
+def build_architecture_ring(
+    architecture: ArchitectureConfig, ring: RingConfig, members: tuple[NodeId, ...]
 ) -> Ring:
     """Return the ownership table for an architecture. Members that store no data are omitted.
 
@@ -160,7 +162,7 @@ def build_layout(
     `primary` assigns them to the workers by hash modulo the number of workers. `failover` and
     `majority` replicate every partition on every member.
     """
-    ordered = tuple(sorted(names))
+    ordered = tuple(sorted(members))
     match architecture.kind:
         case "masterless":
             return build_ring(ordered, ring.partitions, ring.replicas, ring.load_slack)
@@ -189,16 +191,18 @@ def build_modulo_ring(workers: tuple[NodeId, ...], partitions: int) -> Ring:
     owners = tuple(
         (workers[_rendezvous_score(p, NOBODY) % len(workers)],) for p in range(partitions)
     )
-    return Ring(workers, partitions, 1, _digest("modulo", workers, partitions), owners)
+    return Ring(
+        workers, partitions, 1, _hash_ring_parameters("modulo", workers, partitions), owners
+    )
 
 
 @lru_cache(maxsize=256)
-def _fully_replicated_ring(holders: tuple[NodeId, ...], partitions: int) -> Ring:
-    digest = _digest("whole", holders, partitions)
-    return Ring(holders, partitions, len(holders), digest, (holders,) * partitions)
+def _fully_replicated_ring(members: tuple[NodeId, ...], partitions: int) -> Ring:
+    digest = _hash_ring_parameters("whole", members, partitions)
+    return Ring(members, partitions, len(members), digest, (members,) * partitions)
 
 
-def _digest(prefix: str, members: tuple[NodeId, ...], count: int) -> str:
+def _hash_ring_parameters(prefix: str, members: tuple[NodeId, ...], count: int) -> str:
     text = f"{prefix}/{count}/" + ",".join(members)
     return hashlib.blake2b(text.encode(), digest_size=4).hexdigest()
 
@@ -266,13 +270,13 @@ def plan_ring_change(
     ring: Ring,
     joins: tuple[NodeId, ...],
     drains: tuple[NodeId, ...],
-    owners_wanted: int,
-    slack: float,
-    keys: Mapping[int, int],
+    replicas: int,
+    max_load_ratio: float,
+    keys_by_partition: Mapping[int, int],
 ) -> RingPlan:
     """Compute which partitions would move if `joins` joined the ring and `drains` left it.
 
-    The plan is exact, because ownership depends only on the member set. `keys` has the number of
+    The plan is exact, because ownership depends only on the member set. `keys_by_partition` has the number of
     keys in each partition for which it is known. Raise `PlanError` if the change is invalid.
     """
     members = set(ring.members)
@@ -291,14 +295,14 @@ def plan_ring_change(
     remaining = (members | set(joins)) - set(drains)
     if not remaining:
         raise PlanError("the change would leave no nodes in the ring", "no-members")
-    after = build_ring(tuple(sorted(remaining)), ring.partitions, owners_wanted, slack)
+    after = build_ring(tuple(sorted(remaining)), ring.partitions, replicas, max_load_ratio)
     moves = tuple(
-        PartitionMove(partition, to, before, keys.get(partition))
+        PartitionMove(partition, to, before, keys_by_partition.get(partition))
         for partition, before in enumerate(ring.owners)
         for to in after.owners[partition]
         if to not in before
     )
-    short_before = ring.partitions if ring.replicas < owners_wanted else 0
+    short_before = ring.partitions if ring.replicas < replicas else 0
     return RingPlan(
         joins=tuple(sorted(joins)),
         drains=tuple(sorted(drains)),
@@ -307,23 +311,23 @@ def plan_ring_change(
         keys=_total_keys(moves),
         balance_before=max_to_mean_load(ring),
         balance_after=max_to_mean_load(after),
-        owners_wanted=owners_wanted,
+        owners_wanted=replicas,
         short_before=short_before,
-        short_after=ring.partitions if after.replicas < owners_wanted else 0,
+        short_after=ring.partitions if after.replicas < replicas else 0,
         digest_after=after.digest,
     )
 
 
 def max_to_mean_load(ring: Ring) -> float:
     """Return the highest member load divided by the mean load."""
-    load = ring.load()
+    load = ring.replica_counts()
     return max(load.values()) * len(load) / max(1, sum(load.values()))
 
 
 def _node_shares(
     before: Ring, after: Ring, moves: tuple[PartitionMove, ...]
 ) -> tuple[NodeShare, ...]:
-    old_load, new_load = before.load(), after.load()
+    old_load, new_load = before.replica_counts(), after.replica_counts()
     shares: list[NodeShare] = []
     for name in sorted({*before.members, *after.members}):
         incoming = tuple(move for move in moves if move.to == name)

@@ -57,7 +57,7 @@ class TransferSource:
         self.complete.clear()
         self._successors.clear()
 
-    def ring_changed(self, old: Ring, new: Ring) -> None:
+    def on_ring_changed(self, old: Ring, new: Ring) -> None:
         me = self._out.name
         for partition, owners in enumerate(new.owners):
             if me in owners:
@@ -80,7 +80,7 @@ class TransferSource:
         """Return whether this node has all of the data that `requester` needs for a partition."""
         return partition in self.complete or requester in self._successors.get(partition, ())
 
-    def serve(self, fetch: Fetch, requester: NodeId) -> None:
+    def send_page(self, fetch: Fetch, requester: NodeId) -> None:
         """Send one page of a partition to the node that requested it."""
         ring = self._placement.ring
         if requester not in self._members.claims:

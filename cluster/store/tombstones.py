@@ -125,7 +125,7 @@ class ReapedKeys:
         now = self._out.now
         self._entries = {key: entry for key, entry in self._entries.items() if entry.until > now}
 
-    def context(self, partition: int, key: bytes) -> Context:
+    def version_vector(self, partition: int, key: bytes) -> Context:
         """Return the version vector that a deleted key had when its tombstone was removed. Return
         an empty vector if the key has no entry.
         """
@@ -226,13 +226,15 @@ class Reaper:
             if self._out.now - round_.started < self._config.round_timeout_us:
                 return
             self._round = None
-            self._report_wait(round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond")
+            self._report_blocked(
+                round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond"
+            )
         partition, rows = self._next_partition_with_old_tombstones()
         if not rows:
             return
         for name in self._members_with_data():
-            if name != self._out.name and not self._members.alive(name):
-                self._report_wait(partition, len(rows), f"{name} to return")
+            if name != self._out.name and not self._members.is_alive(name):
+                self._report_blocked(partition, len(rows), f"{name} to return")
                 return
         self._propose_removal(partition, rows)
 
@@ -287,20 +289,20 @@ class Reaper:
         """Return every known member whose disk might still contain data, including this node."""
         return tuple(n for n, claim in sorted(self._members.claims.items()) if may_have_data(claim))
 
-    def _propose_removal(self, partition: int, rows: RecordPage) -> None:
+    def _propose_removal(self, partition: int, tombstones: RecordPage) -> None:
         self._number += 1
         members = self._members_with_data()
         waiting = list(members) if self._out.name in members else [self._out.name, *members]
-        round_ = _ReapRound(self._number, partition, rows, self._out.now, waiting)
-        round_.agreed = set(range(len(rows)))
+        round_ = _ReapRound(self._number, partition, tombstones, self._out.now, waiting)
+        round_.agreed = set(range(len(tombstones)))
         self._round = round_
-        proposal = ReapAsk(self._number, partition, members, rows)
+        proposal = ReapAsk(self._number, partition, members, tombstones)
         for name in members:
             if name != self._out.name:
                 self._members.send(name, proposal)
         self._vote_on_proposal(proposal, self._out.name)
 
-    def _report_wait(self, partition: int, key_count: int, reason: str) -> None:
+    def _report_blocked(self, partition: int, key_count: int, reason: str) -> None:
         if reason != self._waiting_on:
             self._waiting_on = reason
             self._out.emit(ReapingWaited(partition, key_count, reason))
@@ -321,7 +323,7 @@ class Reaper:
                 self._members.send(sender, write, key=key)
         if not round_.agreed:
             self._round = None
-            self._report_wait(
+            self._report_blocked(
                 round_.partition, len(round_.rows), f"{sender} to store only the same tombstones"
             )
         elif not round_.waiting:
@@ -395,7 +397,7 @@ class Reaper:
         """
         writes: list[DiskWrite] = []
         for key, versions in commit.rows:
-            reaped = self._reaped_keys.context(commit.partition, key) == versions.context
+            reaped = self._reaped_keys.version_vector(commit.partition, key) == versions.context
             record = self._records.load(commit.partition, key)
             unchanged = record is not None and same_versions(record.versions, versions)
             if reaped and unchanged and not self._hints.has_hint(commit.partition, key):

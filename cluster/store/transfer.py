@@ -134,7 +134,7 @@ class Transfers:
         blob = self._records.meta("cancelled")
         if blob:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
-        self.refresh(restored=True)
+        self.reconcile_with_ring(after_restart=True)
 
     def _load_progress(self, partition: int) -> StoredTransfer | None:
         """Load a partition's saved transfer state. Return None if there is none, or if it is for
@@ -151,23 +151,23 @@ class Transfers:
         """Restart the transfer of every owned partition, because this node is joining or was
         removed from the ring.
         """
-        self._alone = self._placement.is_alone()
+        self._alone = self._placement.is_only_member()
         self.source.mark_all_incomplete()
         for partition in list(self._transfers):
             self._remove_transfer(partition)
-        self.refresh()
+        self.reconcile_with_ring()
 
-    def members_settled(self) -> None:
+    def on_membership_stable(self) -> None:
         """Start the transfers of a joining node whose ring is the same with the other members."""
-        if self._alone and not self._placement.is_alone():
+        if self._alone and not self._placement.is_only_member():
             self._alone = False
             self.run_pending()
 
-    def ring_changed(self, old: Ring, new: Ring) -> None:
+    def on_ring_changed(self, old: Ring, new: Ring) -> None:
         """Start transfers for the partitions that this node has gained in a ring change."""
         self._alone = False
-        self.source.ring_changed(old, new)
-        self._selector.ring_changed(new)
+        self.source.on_ring_changed(old, new)
+        self._selector.on_ring_changed(new)
         for transfer in list(self._transfers.values()):
             self._release_source(transfer)
             transfer.retry_at = transfer.waited = 0
@@ -178,9 +178,9 @@ class Transfers:
             if transfer.only_drainers:
                 # The draining member will repeat its request.
                 self._remove_transfer(transfer.partition)
-        self.refresh()
+        self.reconcile_with_ring()
 
-    def refresh(self, *, restored: bool = False) -> None:
+    def reconcile_with_ring(self, *, after_restart: bool = False) -> None:
         """Create a transfer for each owned partition that is incomplete, and drop transfers that
         are no longer needed.
         """
@@ -197,7 +197,7 @@ class Transfers:
             if partition in self._cancelled:
                 transfer.cancelled = True
                 transfer.waiting_on = CANCELLED
-            if restored and (saved := self._load_progress(partition)) is not None:
+            if after_restart and (saved := self._load_progress(partition)) is not None:
                 transfer.merged = set(saved.merged)
                 transfer.progress = saved.progress
         self.receiving.clear()
@@ -231,7 +231,7 @@ class Transfers:
 
     def fetch_from_draining(
         self, draining_node: NodeId, partitions: tuple[int, ...]
-    ) -> tuple[int, ...]:
+    ) -> RemainingPartitions:
         """Start fetching partitions from a member that is being drained, and return the partitions
         that haven't been fetched yet.
 
@@ -341,7 +341,7 @@ class Transfers:
             transfer.source = source
             transfer.started = self._out.now
             transfer.started_size = transfer.current_progress.size
-            if not self._selector.is_recheck(transfer):
+            if not self._selector.is_repeat_fetch(transfer):
                 keys = transfer.current_progress.keys
                 self._out.emit(TransferStarted(transfer.partition, source, keys))
         if not self._throttle.wait_us(self._out.now):
@@ -351,7 +351,7 @@ class Transfers:
         """Schedule a later retry of a transfer, because the live members didn't have enough data.
         The retry queries all sources again.
         """
-        self._set_waiting(transfer, self._selector.describe_wait(transfer))
+        self._set_waiting(transfer, self._selector.describe_wait_reason(transfer))
         transfer.asked.clear()
         transfer.unresponsive.clear()
 
@@ -375,7 +375,7 @@ class Transfers:
             transfer.partition,
             self._placement.ring.digest,
             transfer.current_progress.after,
-            only_if_complete=self._selector.is_recheck(transfer),
+            only_if_complete=self._selector.is_repeat_fetch(transfer),
         )
         self._members.send(transfer.source, fetch)
 
@@ -410,23 +410,23 @@ class Transfers:
         # This write is a barrier. The page counts, and the next page is requested, only when the
         # merged records are on disk.
         self._out.persist(
-            self._progress_disk_writes(transfer, new_progress, last=page.last),
+            self._progress_disk_writes(transfer, new_progress, is_last_page=page.last),
             partial(self._on_page_persisted, transfer, transfer.number, new_progress, page.last),
         )
 
     def _progress_disk_writes(
-        self, transfer: PartitionTransfer, new_progress: SourceProgress, *, last: bool
+        self, transfer: PartitionTransfer, new_progress: SourceProgress, *, is_last_page: bool
     ) -> tuple[PutMeta, ...]:
         """Return the disk write that saves a transfer's progress along with a received page. Return
         no write if the whole partition fits in one page.
         """
         partition = transfer.partition
-        if last and partition not in self._stored:
+        if is_last_page and partition not in self._stored:
             return ()
         self._stored.add(partition)
         progress = {**transfer.progress, transfer.source: new_progress}
         merged = tuple(sorted(transfer.merged))
-        if last:
+        if is_last_page:
             del progress[transfer.source]
             merged += () if new_progress.incomplete else (transfer.source,)
         saved = StoredTransfer(self._placement.ring.digest, merged, progress)
@@ -435,12 +435,12 @@ class Transfers:
     def _on_page_persisted(
         self,
         transfer: PartitionTransfer,
-        number: int,
+        request_id: int,
         new_progress: SourceProgress,
-        last: bool,
+        is_last_page: bool,
         error: str,
     ) -> None:
-        if transfer.number != number or self._transfers.get(transfer.partition) is not transfer:
+        if transfer.number != request_id or self._transfers.get(transfer.partition) is not transfer:
             return
         transfer.number = 0
         if error:
@@ -450,7 +450,7 @@ class Transfers:
         transfer.keys += new_progress.keys - transfer.current_progress.keys
         transfer.size += new_progress.size - transfer.current_progress.size
         transfer.progress[transfer.source] = new_progress
-        if not last:
+        if not is_last_page:
             self._report_progress(transfer)
             if not self._throttle.wait_us(self._out.now):
                 self._request_page(transfer)
@@ -463,7 +463,7 @@ class Transfers:
 
     def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
         source = transfer.source
-        sent_nothing = self._selector.is_recheck(transfer) and new_progress.incomplete
+        sent_nothing = self._selector.is_repeat_fetch(transfer) and new_progress.incomplete
         elapsed = self._out.now - transfer.started
         self._release_source(transfer)
         del transfer.progress[source]
@@ -500,13 +500,13 @@ class Transfers:
         self._remove_transfer(transfer.partition)
         if transfer.only_drainers:
             return
-        self._record_possible_gaps(transfer)
+        self._flag_possible_data_loss(transfer)
         self.receiving.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
         self._out.emit(PartitionFilled(transfer.partition, len(self.receiving)))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
-    def _record_possible_gaps(self, transfer: PartitionTransfer) -> None:
+    def _flag_possible_data_loss(self, transfer: PartitionTransfer) -> None:
         """Record whether a transferred partition might still be missing writes.
 
         That can happen if the transfer found too few complete replicas, and too many of the
@@ -517,7 +517,7 @@ class Transfers:
         elif self._selector.count_replaced_disks(transfer.partition) >= self._config.write_quorum:
             self.unproven.add(transfer.partition)
 
-    def peer_lost(self, name: NodeId) -> None:
+    def on_peer_lost(self, name: NodeId) -> None:
         """Stall the transfers from a source whose connection was lost, and retry them after a
         delay.
         """

@@ -30,7 +30,7 @@ from cluster.store.placement import Placement, WriteTarget
 from cluster.store.replica import Replica
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, derive_write_id
-from cluster.values.rooms import FENCED, read_fence
+from cluster.values.rooms import FENCED, blocking_token_number
 from cluster.values.versions import join_contexts
 
 
@@ -53,7 +53,7 @@ class Writes:
         self._replica = replica
         self._operations = operations
 
-    def applies_locally(self, op: Operation) -> bool:
+    def should_apply_locally(self, op: Operation) -> bool:
         """Return whether this node would apply a write itself, instead of forwarding the write to a
         replica.
         """
@@ -69,7 +69,7 @@ class Writes:
         local_target = next((t for t in targets if t.node == self._out.name), None)
         if local_target is None and (op.reply_to.relayed or not op.reply_to.node):
             # Try live nodes before suspected nodes.
-            live_first = sorted(targets, key=lambda t: not self._members.alive(t.node))
+            live_first = sorted(targets, key=lambda t: not self._members.is_alive(t.node))
             op.candidates = deque(t.node for t in live_first)
             self._forward(op, request)
             return
@@ -129,38 +129,40 @@ class Writes:
         node = op.candidates.popleft()
         op.asked.add(node)
         op.pending = {node: NOBODY}
-        request = self._with_write_id(op, request, repeat=op.forwarded_to)
+        request = self._with_write_id(op, request, is_retry=op.forwarded_to)
         if not op.forwarded_to:
             op.forwarded_to, op.first_forwarded_to = True, node
         self._operations.send(op, node, Forward(op.number, request))
 
-    def _with_write_id(self, op: Operation, request: WriteRequest, *, repeat: bool) -> WriteRequest:
+    def _with_write_id(
+        self, op: Operation, request: WriteRequest, *, is_retry: bool
+    ) -> WriteRequest:
         """Return a write to forward, with the client's identity for it or with a new identity."""
         if isinstance(request, UpdateRequest):
             return request  # An update is forwarded only once.
         out = self._out
         write_id = request.write_id or derive_write_id(out.name, out.epoch, op.number)
-        if repeat:
-            write_id = write_id.repeated(out.now - op.started)
+        if is_retry:
+            write_id = write_id.for_retry(out.now - op.started)
         return replace(request, write_id=write_id)
 
     # --- handling responses -------------------------------------------------------------------
 
     def on_replica_response(
-        self, operation_id: int, node: NodeId, error: str, fence: int = 0
+        self, operation_id: int, node: NodeId, error: str, fencing_token: int = 0
     ) -> None:
-        """Handle a replica's response to a write. `fence` is the number of the fencing token that
+        """Handle a replica's response to a write. `fencing_token` is the number of the fencing token that
         blocked the write, or 0.
         """
         op = self._operations.open.get(operation_id)
         if op is None or node not in op.pending:
             return
         hint_for = op.pending.pop(node)
-        if error and (fence := read_fence(fence, error)):
+        if error and (fencing_token := blocking_token_number(fencing_token, error)):
             # A fenced write must not go to a fallback node. Other replicas might already have
             # stored it, so the outcome is unknown.
             if not op.answered:
-                self._operations.finish(op, Refusal(409, FENCED, error, fence), "failed")
+                self._operations.finish(op, Refusal(409, FENCED, error, fencing_token), "failed")
             elif not op.pending:
                 self._operations.close(op)
             return
@@ -194,7 +196,7 @@ class Writes:
         if response.outcome == "ok" and sender == op.first_forwarded_to and len(op.asked) > 1:
             # The second attempt might be delayed, so the first attempt's receipt has to last.
             assert isinstance(op.request, WriteRequest)
-            repeat = self._with_write_id(op, op.request, repeat=True)
+            repeat = self._with_write_id(op, op.request, is_retry=True)
             self._operations.send(op, sender, Forward(op.number, repeat))
         op.done = list(response.replicas)
         op.primaries = response.primaries
@@ -229,7 +231,7 @@ class Writes:
         if unresponsive_node in op.replaced:
             return
         op.replaced.add(unresponsive_node)
-        for node in self._placement.fallbacks(op.partition):
+        for node in self._placement.fallback_nodes(op.partition):
             if node not in op.asked and node != self._out.name:
                 self._send(op, WriteTarget(node, hint_target))
                 return

@@ -38,13 +38,13 @@ class LinkReceiver:
         self._floor = 0
         self._early: set[int] = set()
 
-    def start_new_link(self, link: int, epoch: int) -> None:
+    def start_new_link(self, link_id: int, sender_epoch: int) -> None:
         """Start a new link to the upstream stage, with no items requested yet. Items that still
         arrive on the previous link are ignored.
         """
-        if epoch != self.epoch:
+        if sender_epoch != self.epoch:
             self.received_total = 0
-        self.link, self.epoch, self.broken = link, epoch, False
+        self.link, self.epoch, self.broken = link_id, sender_epoch, False
         self.requested = self.received = self._sent = self._floor = 0
         self._stuck_at = -1
         self._early.clear()
@@ -53,24 +53,26 @@ class LinkReceiver:
     def outstanding_demand(self) -> int:
         return self.requested - self.received
 
-    def record_batch(self, link: int, batch: int, sent: int, count: int) -> bool:
-        """Record a batch of `count` items. Return False if it must be ignored, for example as a
+    def try_accept_batch(
+        self, link_id: int, batch_seq: int, total_sent: int, item_count: int
+    ) -> bool:
+        """Record a batch of `item_count` items. Return False if it must be ignored, for example as a
         duplicate.
         """
-        if link != self.link:
+        if link_id != self.link:
             return False
-        self._sent = max(self._sent, sent)
-        if not batch or batch <= self._floor or batch in self._early:
+        self._sent = max(self._sent, total_sent)
+        if not batch_seq or batch_seq <= self._floor or batch_seq in self._early:
             return False
         if len(self._early) >= self._config.batches_early_max:
             self.broken = True
             return False
-        self._early.add(batch)
+        self._early.add(batch_seq)
         while self._floor + 1 in self._early:
             self._floor += 1
             self._early.discard(self._floor)
-        self.received += count
-        self.received_total += count
+        self.received += item_count
+        self.received_total += item_count
         return True
 
     def is_stalled(self) -> bool:
@@ -119,7 +121,7 @@ class LinkSender:
         return self._lost_earlier_boots + self._lost_this_boot
 
     @property
-    def capacity(self) -> int:
+    def remaining_demand(self) -> int:
         """The number of additional items that this stage may start processing. It is limited by how
         many items the next stage has requested.
         """
@@ -132,7 +134,7 @@ class LinkSender:
         """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
         return max(0, self.total - self._lost_this_boot - self._received)
 
-    def apply_demand(self, demand: FlowDemand, receiver_epoch: int) -> bool:
+    def try_apply_demand(self, demand: FlowDemand, receiver_epoch: int) -> bool:
         """Apply a demand message from the receiver. Return False if its link is outdated or closed."""
         if (receiver_epoch, demand.link) < (self.receiver_epoch, self.link):
             return False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.config import SECOND, FlowConfig
+from cluster.config import SECOND, FlowConfig, TimeUs
 from cluster.values.pipelines import FlowEntry, FlowSpec
 
 
@@ -64,12 +64,14 @@ class PipelineRegistry:
         """
         name = entry.spec.name
         known = self._entries.get(name)
-        if (known is not None and entry.order <= known.order) or not self.has_capacity_for(name):
+        if (
+            known is not None and entry.precedence_key <= known.precedence_key
+        ) or not self.has_capacity_for(name):
             return False
         if known is None and len(self._entries) >= self._config.flows_max:
             stopped = [e for e in self._entries.values() if e.stopped]
-            oldest = min(stopped, key=lambda e: (e.order, e.spec.name))
-            if entry.order <= oldest.order:
+            oldest = min(stopped, key=lambda e: (e.precedence_key, e.spec.name))
+            if entry.precedence_key <= oldest.precedence_key:
                 return False
             del self._entries[oldest.spec.name]
         self._entries[name] = entry
@@ -84,10 +86,10 @@ class ConstantRateSource:
     which keeps runs reproducible.
     """
 
-    def __init__(self, rate_per_s: int, began: int, lasting_us: int) -> None:
+    def __init__(self, rate_per_s: int, start_us: int, duration_us: int) -> None:
         self._rate = rate_per_s
-        self._started_at = began
-        self._duration_us = lasting_us
+        self._started_at = start_us
+        self._duration_us = duration_us
         self.taken = 0
 
     def produced_count(self, now: int) -> int:
@@ -96,7 +98,7 @@ class ConstantRateSource:
             span = min(span, self._duration_us)
         return span * self._rate // SECOND
 
-    def arrival_time(self, item_number: int) -> int:
+    def arrival_time(self, item_number: int) -> TimeUs:
         """Return the arrival time of an item. Items are numbered from 1."""
         return self._started_at - (-item_number * SECOND // self._rate)
 
@@ -109,7 +111,7 @@ class ConstantRateSource:
         """
         return now - self.arrival_time(self.taken + 1) if self.waiting_count(now) else 0
 
-    def next_arrival_time(self) -> int | None:
+    def next_arrival_time(self) -> TimeUs | None:
         """Return the arrival time of the next item to take, or None if the source is exhausted."""
         at = self.arrival_time(self.taken + 1)
         exhausted = self._duration_us and at - self._started_at > self._duration_us
@@ -128,7 +130,7 @@ class TokenBucket:
         self._tokens: int = self._capacity
         self._updated_at: int = now
 
-    def next_token_time(self) -> int:
+    def next_token_time(self) -> TimeUs:
         """Return the earliest time at which the next item may be taken."""
         if not self._rate or self._tokens >= SECOND:
             return self._updated_at

@@ -70,7 +70,9 @@ class Pipelines:
                 known = self.registry.get(spec.name)
                 refusal = self._validate(spec, known)
                 if refusal is None:
-                    self._declare(FlowEntry(spec, self._next_version(known), self._out.name))
+                    self._announce_and_apply(
+                        FlowEntry(spec, self._next_version(known), self._out.name)
+                    )
                 return refusal
             case FlowStop(name):
                 known = self.registry.get(name)
@@ -79,13 +81,15 @@ class Pipelines:
                         404, "no such flow", f"no pipeline named {name[:32]!r} is running"
                     )
                 version = self._next_version(known)
-                self._declare(FlowEntry(known.spec, version, self._out.name, stopped=True))
+                self._announce_and_apply(
+                    FlowEntry(known.spec, version, self._out.name, stopped=True)
+                )
                 return None
 
-    def _next_version(self, known: FlowEntry | None) -> int:
-        return max(self._out.now, known.version + 1 if known is not None else 1)
+    def _next_version(self, existing: FlowEntry | None) -> int:
+        return max(self._out.now, existing.version + 1 if existing is not None else 1)
 
-    def _validate(self, spec: FlowSpec, known: FlowEntry | None) -> Refusal | None:
+    def _validate(self, spec: FlowSpec, existing: FlowEntry | None) -> Refusal | None:
         reason = spec_error_message(spec, self._config)
         if reason:
             return Refusal(400, "bad flow", reason)
@@ -95,7 +99,7 @@ class Pipelines:
                 return Refusal(
                     404, "no such member", f"{stage.node} is not a member of this cluster"
                 )
-        if known is not None and not known.stopped:
+        if existing is not None and not existing.stopped:
             return Refusal(
                 409,
                 "flow runs",
@@ -108,8 +112,8 @@ class Pipelines:
             return Refusal(503, "too many flows", limit)
         return None
 
-    def _declare(self, entry: FlowEntry) -> None:
-        for name in self._members.others(MemberState.SUSPECT):
+    def _announce_and_apply(self, entry: FlowEntry) -> None:
+        for name in self._members.peers(MemberState.SUSPECT):
             self._send(name, FlowAnnouncement((entry,)))
         self._apply_if_newer(entry)
 
@@ -131,13 +135,13 @@ class Pipelines:
             return
         self._stop_local_stages(entry)
         if not entry.stopped:
-            self._start(entry)
+            self._start_local_stages(entry)
         if not self._checks_started:
             self._checks_started = True
             self._out.set_timer(CHECK_TIMER, self._out.now + self._config.look_period_us)
         self._run_stages()
 
-    def _start(self, entry: FlowEntry) -> None:
+    def _start_local_stages(self, entry: FlowEntry) -> None:
         out, spec, now = self._out, entry.spec, self._out.now
         self._measured_at = self._measured_at if self.stages else now
         names: list[str] = []
@@ -179,21 +183,21 @@ class Pipelines:
         self._apply_items(body, sender)
         self._run_stages()
 
-    def _find_stage(self, flow: str, index: int, version: int) -> PipelineStage | None:
-        stage = self.stages.get((flow, index))
+    def _find_stage(self, pipeline: str, index: int, version: int) -> PipelineStage | None:
+        stage = self.stages.get((pipeline, index))
         return stage if stage is not None and stage.entry.version == version else None
 
-    def _apply_demand(self, demand: FlowDemand, sender: NodeId, epoch: int) -> None:
+    def _apply_demand(self, demand: FlowDemand, sender: NodeId, sender_epoch: int) -> None:
         stage = self._find_stage(demand.flow, demand.stage, demand.version)
         outlet = stage.outlet if stage is not None else None
         if stage is None or outlet is None or stage.neighbour_node(+1) != sender:
             return
         if demand.epoch != self._out.epoch:
             return  # The request is for an earlier boot of this node.
-        accepted = outlet.apply_demand(demand, epoch)
+        accepted = outlet.try_apply_demand(demand, sender_epoch)
         due = self._out.now - outlet.marked_at >= self._config.look_period_us
         if outlet.closed:
-            self._send_items(stage, (), closed=True)
+            self._send_items(stage, (), link_closed=True)
         elif accepted and outlet.unconfirmed_count and due:
             outlet.marked_at = self._out.now
             self._send_items(stage, ())
@@ -205,8 +209,8 @@ class Pipelines:
             return
         if body.closed:
             if body.link == inlet.link:
-                self._open_link(stage)
-        elif inlet.record_batch(body.link, body.batch, body.sent, len(body.items)):
+                self._open_upstream_link(stage)
+        elif inlet.try_accept_batch(body.link, body.batch, body.sent, len(body.items)):
             for item in body.items:
                 stage.enqueue_or_reject(WaitingItem(item.number, item.age_us, self._out.now))
 
@@ -233,7 +237,9 @@ class Pipelines:
         for stage in self.stages.values():
             stage.take_from_source(now)
         while True:
-            next_at = [at for w in self._workers.values() if (at := w.run(now)) is not None]
+            next_at = [
+                at for w in self._workers.values() if (at := w.run_due_work(now)) is not None
+            ]
             for stage in self.stages.values():
                 self._send_ready_items(stage)
                 self._request_items(stage)
@@ -261,7 +267,7 @@ class Pipelines:
         if outlet is None:
             return
         for items in outlet.take_sendable_batches(self._config.batch_max):
-            stage.record_departures(tuple(item.age_us for item in items))
+            stage.record_item_latencies(tuple(item.age_us for item in items))
             self._send_items(stage, items)
 
     def _request_items(self, stage: PipelineStage) -> None:
@@ -269,14 +275,14 @@ class Pipelines:
         if inlet is None:
             return
         if not inlet.link:
-            self._open_link(stage)
+            self._open_upstream_link(stage)
         elif not inlet.broken:
             additional = stage.demand_to_send()
             if additional > 0:
                 inlet.requested += additional
                 self._send_demand(stage)
 
-    def _open_link(self, stage: PipelineStage) -> None:
+    def _open_upstream_link(self, stage: PipelineStage) -> None:
         """Open a new link to the upstream stage and request items, if that stage's node is alive."""
         upstream, inlet = stage.neighbour_node(-1), stage.inlet
         if inlet is None or not self._members.is_alive_or_suspect(upstream):
@@ -302,7 +308,7 @@ class Pipelines:
         self._send_local_or_remote(stage.neighbour_node(-1), demand)
 
     def _send_items(
-        self, stage: PipelineStage, items: tuple[FlowItem, ...], *, closed: bool = False
+        self, stage: PipelineStage, items: tuple[FlowItem, ...], *, link_closed: bool = False
     ) -> None:
         """Send items to the downstream stage. An empty batch only reports the number of items sent."""
         outlet = stage.outlet
@@ -311,7 +317,7 @@ class Pipelines:
         name, version = stage.entry.spec.name, stage.entry.version
         to = stage.neighbour_node(+1)
         body = FlowItems(
-            name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, closed
+            name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, link_closed
         )
         self._send_local_or_remote(to, body)
 
@@ -338,32 +344,32 @@ class Pipelines:
             if inlet is not None and is_live(stage.neighbour_node(-1)):
                 claim = self._members.claims[stage.neighbour_node(-1)]
                 if inlet.broken or inlet.epoch != claim.epoch or inlet.is_stalled():
-                    self._open_link(stage)
+                    self._open_upstream_link(stage)
                 else:
                     self._send_demand(stage)
             if outlet is not None and not outlet.closed and not is_live(stage.neighbour_node(+1)):
                 outlet.close()
         if now - self._announced_at >= self._config.tell_period_us and not self._members.leaving:
             self._announced_at = now
-            others = self._members.others(MemberState.SUSPECT)
+            others = self._members.peers(MemberState.SUSPECT)
             if others:
                 self._send(self._rng.choice(others), FlowAnnouncement(self.registry.all()))
         self._run_stages()
 
     # --- reporting ----------------------------------------------------------------------------
 
-    def _report_losses(self, key: tuple[str, int], stage: PipelineStage) -> None:
+    def _report_losses(self, stage_key: tuple[str, int], stage: PipelineStage) -> None:
         """Report a stage's losses as events. One event is emitted when its queue first overflows,
         and another whenever its count of lost items changes.
         """
-        flow, name = key[0], stage.spec.name
-        if stage.refused and key not in self._reported_full:
-            self._reported_full.add(key)
+        flow, name = stage_key[0], stage.spec.name
+        if stage.refused and stage_key not in self._reported_full:
+            self._reported_full.add(stage_key)
             self._out.emit(FlowOverflowed(flow, name, stage.limit))
         lost = stage.outlet.lost_count if stage.outlet is not None else 0
-        additional = lost - self._reported_lost.get(key, 0)
+        additional = lost - self._reported_lost.get(stage_key, 0)
         if additional:
-            self._reported_lost[key] = lost
+            self._reported_lost[stage_key] = lost
             self._out.emit(FlowLost(flow, name, stage.neighbour_node(+1), additional))
 
     def emit_metrics(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import NamedTuple
 
-from cluster.config import FlowConfig
+from cluster.config import FlowConfig, TimeUs
 from cluster.messages import NO_LIMIT, FlowItem
 from cluster.streams.links import LinkReceiver, LinkSender
 from cluster.streams.pipeline import ConstantRateSource, TokenBucket
@@ -66,17 +66,17 @@ class PipelineStage:
         """Maximum number of items in the stage."""
 
     @property
-    def uses_demand(self) -> bool:
+    def uses_backpressure(self) -> bool:
         return self.entry.spec.way == "demand"
 
-    def neighbour_node(self, step: int) -> NodeId:
-        """Return the node of the upstream stage (`step` is -1) or the downstream stage (`step` is
+    def neighbour_node(self, stage_offset: int) -> NodeId:
+        """Return the node of the upstream stage (`stage_offset` is -1) or the downstream stage (`stage_offset` is
         +1).
         """
-        return self.entry.spec.stages[self.index + step].node
+        return self.entry.spec.stages[self.index + stage_offset].node
 
     @property
-    def held_count(self) -> int:
+    def item_count(self) -> int:
         """The number of items in the stage that are queued, in progress or waiting to be sent."""
         pending = len(self.outlet.pending) if self.outlet is not None else 0
         return len(self.queue) + self.in_progress + pending
@@ -91,51 +91,52 @@ class PipelineStage:
         if source is None or outlet is None:
             return
         count = min(source.waiting_count(now), self._config.arrivals_max)
-        if self.uses_demand:
+        if self.uses_backpressure:
             capacity = min(
-                outlet.capacity - len(self.queue) - self.in_progress, self.limit - self.held_count
+                outlet.remaining_demand - len(self.queue) - self.in_progress,
+                self.limit - self.item_count,
             )
             count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
-            since = now if self.uses_demand else source.arrival_time(number)
+            since = now if self.uses_backpressure else source.arrival_time(number)
             self.enqueue_or_reject(WaitingItem(number, 0, since))
         source.taken += count
 
-    def next_arrival_time(self) -> int | None:
+    def next_arrival_time(self) -> TimeUs | None:
         """Return the time at which the source will have its next item. Return None if the source is
         exhausted, or if the next stage hasn't requested more items.
         """
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return None
-        if self.uses_demand and outlet.capacity <= len(self.queue) + self.in_progress:
+        if self.uses_backpressure and outlet.remaining_demand <= len(self.queue) + self.in_progress:
             return None
         return source.next_arrival_time()
 
     def enqueue_or_reject(self, item: WaitingItem) -> None:
         """Add an item to the queue, or count it as rejected if the stage is full."""
-        if self.held_count >= self.limit:
+        if self.item_count >= self.limit:
             self.refused += 1
             return
         self.entered += 1
         self.queue.append(item)
-        self.longest = max(self.longest, self.held_count)
+        self.longest = max(self.longest, self.item_count)
 
     def demand_to_send(self) -> int:
         """Return the number of additional items to request from upstream now."""
         inlet, spec = self.inlet, self.entry.spec
         if inlet is None:
             return 0
-        if not self.uses_demand:
+        if not self.uses_backpressure:
             return NO_LIMIT - inlet.requested
-        capacity = spec.max_demand - inlet.outstanding_demand - self.held_count
+        capacity = spec.max_demand - inlet.outstanding_demand - self.item_count
         return capacity if capacity >= spec.max_demand - spec.low_watermark else 0
 
     @property
     def completed_count(self) -> int:
         """The number of received items that are no longer in this stage."""
         had = self.inlet.received_total if self.inlet is not None else 0
-        return had - min(had, self.held_count)
+        return had - min(had, self.item_count)
 
     # --- processing --------------------------------------------------------------------------
 
@@ -143,26 +144,26 @@ class PipelineStage:
         """Return whether the downstream stage can accept another item, and record when it became
         ready.
         """
-        ready = self.outlet is None or self.outlet.capacity > self.in_progress
+        ready = self.outlet is None or self.outlet.remaining_demand > self.in_progress
         if ready and not self._downstream_ready:
             self.ready_since = now
         self._downstream_ready = ready
         return ready
 
-    def start_next_item(self, at: int) -> WaitingItem:
-        self.bucket.take(at)
+    def start_next_item(self, start_us: int) -> WaitingItem:
+        self.bucket.take(start_us)
         self.in_progress += 1
         return self.queue.popleft()
 
-    def finish(self, item: WaitingItem, at: int) -> None:
+    def finish_item(self, item: WaitingItem, at: int) -> None:
         self.in_progress -= 1
         age = item.age_us + max(0, at - item.since)
         if self.outlet is not None:
             self.outlet.pending.append(FlowItem(item.number, age))
         else:
-            self.record_departures((age,))
+            self.record_item_latencies((age,))
 
-    def record_departures(self, ages_us: tuple[int, ...]) -> None:
+    def record_item_latencies(self, ages_us: tuple[int, ...]) -> None:
         """Record that items have left this stage, and sample their ages for the latency metrics. An
         item leaves when it is forwarded, or when the last stage completes it.
         """
@@ -186,7 +187,7 @@ class PipelineStage:
             stage=self.spec.name,
             index=self.index,
             kind=self.spec.kind,
-            queue=self.held_count,
+            queue=self.item_count,
             longest=self.longest,
             limit=self.limit,
             entered=self.entered,
@@ -195,9 +196,9 @@ class PipelineStage:
             lost=outlet.lost_count if outlet is not None else 0,
             waiting=source.waiting_count(now) if source is not None else 0,
             waited_us=source.oldest_wait_us(now) if source is not None else 0,
-            asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
+            asked=inlet.outstanding_demand if inlet is not None and self.uses_backpressure else 0,
             granted=max(0, outlet.requested - outlet.sent)
-            if outlet is not None and self.uses_demand
+            if outlet is not None and self.uses_backpressure
             else 0,
             p50_us=ages[(len(ages) - 1) // 2] if ages else 0,
             p99_us=ages[(len(ages) - 1) * 99 // 100] if ages else 0,
@@ -225,7 +226,7 @@ class StageWorker:
         if self._work is not None and self._work[0] is stage:
             self._work = None
 
-    def run(self, now: int) -> int | None:
+    def run_due_work(self, now: int) -> NextWorkTimeUs | None:
         """Perform all work that is due by `now`. Return the time of the next work, or None if there
         is none.
         """
@@ -235,7 +236,7 @@ class StageWorker:
                     return self._free_at
                 stage, item = self._work
                 self._work = None
-                stage.finish(item, self._free_at)
+                stage.finish_item(item, self._free_at)
             chosen = self._choose_stage(now)
             if chosen is None:
                 return None

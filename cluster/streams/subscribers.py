@@ -16,7 +16,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from cluster.config import SECOND, ObserveConfig, SpreadConfig
+from cluster.config import SECOND, ObserveConfig, SpreadConfig, TimeUs
 from cluster.effects import ScatterResult
 from cluster.facts import TopicDelivered, TopicPublished
 from cluster.inputs import RequestId, ScatterCommand
@@ -39,19 +39,19 @@ SubscriberCount = int
 class _TokenBucket:
     """A token bucket with capacity for one second of tokens, counted in millionths of a token."""
 
-    def __init__(self, per_s: int) -> None:
-        self._per_s = per_s
-        self._tokens = per_s * SECOND
+    def __init__(self, tokens_per_s: int) -> None:
+        self._per_s = tokens_per_s
+        self._tokens = tokens_per_s * SECOND
         self._updated_at = 0
 
-    def take(self, now: int, reserve: int = 0) -> bool:
-        """Take one token and return True, or return False if fewer than `reserve` tokens would
+    def try_take(self, now: int, reserved_tokens: int = 0) -> bool:
+        """Take one token and return True, or return False if fewer than `reserved_tokens` tokens would
         remain.
         """
         gained = max(0, now - self._updated_at) * self._per_s
         self._tokens = min(self._per_s * SECOND, self._tokens + gained)
         self._updated_at = now
-        if self._tokens < (1 + reserve) * SECOND:
+        if self._tokens < (1 + reserved_tokens) * SECOND:
             return False
         self._tokens -= SECOND
         return True
@@ -67,19 +67,19 @@ class BroadcastTracing:
     all of it.
     """
 
-    def __init__(self, out: Outbox, observe: ObserveConfig) -> None:
+    def __init__(self, out: Outbox, config: ObserveConfig) -> None:
         self._out = out
-        self._reserve = -(-observe.traced_broadcasts_per_s // 2)
-        self._publish_budget = _TokenBucket(observe.traced_broadcasts_per_s)
-        self._delivery_budget = _TokenBucket(observe.told_broadcasts_per_s)
+        self._reserve = -(-config.traced_broadcasts_per_s // 2)
+        self._publish_budget = _TokenBucket(config.traced_broadcasts_per_s)
+        self._delivery_budget = _TokenBucket(config.told_broadcasts_per_s)
 
-    def trace_timestamp(self, *, client: bool) -> int:
+    def timestamp_if_sampled(self, *, from_client: bool) -> TimeUs:
         """Return the trace timestamp for a new message, or 0 if the message shouldn't be traced."""
         now = self._out.now
-        return now if self._publish_budget.take(now, 0 if client else self._reserve) else 0
+        return now if self._publish_budget.try_take(now, 0 if from_client else self._reserve) else 0
 
     def report_arrival(
-        self, item: BroadcastItem, sender: NodeId, subscribers: int, *, repaired: bool
+        self, item: BroadcastItem, sender: NodeId, subscriber_count: int, *, via_repair: bool
     ) -> None:
         """Report the publication or the first arrival of a message, if the message is traced."""
         out = self._out
@@ -87,8 +87,8 @@ class BroadcastTracing:
             return
         if sender == out.name:
             size = len(item.payload)
-            out.emit(TopicPublished(format_topic(item.topic), item.number, size, subscribers))
-        elif self._delivery_budget.take(out.now):
+            out.emit(TopicPublished(format_topic(item.topic), item.number, size, subscriber_count))
+        elif self._delivery_budget.try_take(out.now):
             out.emit(
                 TopicDelivered(
                     topic=format_topic(item.topic),
@@ -97,14 +97,14 @@ class BroadcastTracing:
                     number=item.number,
                     came_from=sender,
                     hops=item.hops,
-                    subscribers=subscribers,
+                    subscribers=subscriber_count,
                     took_us=max(0, out.now - item.traced_at),
-                    recovered=repaired,
+                    recovered=via_repair,
                 )
             )
 
     def report_direct_sends(
-        self, topic: str, size: int, subscribers_by_node: Mapping[NodeId, int]
+        self, topic: str, payload_bytes: int, subscribers_by_node: Mapping[NodeId, int]
     ) -> None:
         """Emit a trace event for a message that was sent separately to each subscriber. The event
         is skipped if tracing has reached its rate limit.
@@ -112,10 +112,10 @@ class BroadcastTracing:
         `subscribers_by_node` is the number of subscribers on each node.
         """
         out = self._out
-        if self.trace_timestamp(client=True):
+        if self.timestamp_if_sampled(from_client=True):
             others = dict(sorted(subscribers_by_node.items()))
             local_count = others.pop(out.name, 0)
-            out.emit(TopicPublished(format_topic(topic), 0, size, local_count, others))
+            out.emit(TopicPublished(format_topic(topic), 0, payload_bytes, local_count, others))
 
 
 def format_topic(topic: str) -> str:
@@ -153,7 +153,7 @@ class Subscribers:
         entry = self._topics.get(topic) or _TopicSubscribers()
         return self._update_topic(topic, _TopicSubscribers(entry.listeners, subscribers))
 
-    def listen(self, topic: str, listeners: int) -> Refusal | None:
+    def set_listener_count(self, topic: str, listeners: int) -> Refusal | None:
         """Set the number of listeners to a topic on this node."""
         entry = self._topics.get(topic) or _TopicSubscribers()
         return self._update_topic(topic, _TopicSubscribers(listeners, entry.counted))
@@ -185,11 +185,13 @@ class Subscribers:
         entry = self._topics.get(topic)
         return entry.size if entry is not None else 0
 
-    def topic_counts(self, published: int, missed: int) -> TopicCounts:
+    def topic_metrics(self, published_count: int, dropped_count: int) -> TopicCounts:
         topics = self._topics.values()
-        return TopicCounts(len(topics), sum(entry.size for entry in topics), published, missed)
+        return TopicCounts(
+            len(topics), sum(entry.size for entry in topics), published_count, dropped_count
+        )
 
-    def deliver_broadcast(self, item: BroadcastItem) -> int:
+    def deliver_broadcast(self, item: BroadcastItem) -> SubscriberCount:
         """Deliver a broadcast to this node's subscribers, and return their number."""
         entry = self._topics.get(item.topic)
         if entry is None:
@@ -199,7 +201,7 @@ class Subscribers:
             self._out.deliver_to_listeners(item)
         return entry.size
 
-    def on_deliver(self, body: SubscriberMessage, sender: NodeId, epoch: int) -> None:
+    def on_direct_message(self, body: SubscriberMessage, sender: NodeId, sender_epoch: int) -> None:
         """Deliver a message to the single subscriber that it addresses, if that subscriber still
         exists.
         """
@@ -209,7 +211,7 @@ class Subscribers:
         self._out.delivered += 1
         if body.subscriber <= entry.listeners:
             hops = 0 if sender == self._out.name else 1
-            item = BroadcastItem(body.topic, sender, epoch, 0, body.payload, hops)
+            item = BroadcastItem(body.topic, sender, sender_epoch, 0, body.payload, hops)
             self._out.deliver_to_listeners(item, body.subscriber)
 
     def send_to_each(
@@ -231,7 +233,7 @@ class Subscribers:
             for subscriber in range(1, subscribers_by_node[node] + 1):
                 body = SubscriberMessage(topic, subscriber, payload)
                 if node == out.name:
-                    self.on_deliver(body, node, out.epoch)
+                    self.on_direct_message(body, node, out.epoch)
                 elif node in self._members.claims:
                     self._members.send(node, body)
         return None
@@ -271,7 +273,7 @@ class SubscriberCountQuery:
         self._pending: dict[int, _PendingCountQuery] = {}
         self._number = out.numbers
 
-    def count_then_send(self, request_id: RequestId, command: ScatterCommand) -> None:
+    def count_subscribers_and_send(self, request_id: RequestId, command: ScatterCommand) -> None:
         """Query the subscriber counts, and send the message once all members respond or the query
         times out.
         """
@@ -283,7 +285,7 @@ class SubscriberCountQuery:
             self._out.reply(request_id, Refusal(503, "overload", limit))
             return
         self._number += 1
-        others = sorted(self._members.others(MemberState.SUSPECT))
+        others = sorted(self._members.peers(MemberState.SUSPECT))
         local_count = self._subscribers.count(command.topic)
         due = self._out.now + self._config.census_timeout_us
         counts = {self._out.name: local_count} if local_count else {}
@@ -293,7 +295,7 @@ class SubscriberCountQuery:
         if len(self._pending) == 1:
             self._out.set_timer(CENSUS, due)
         if not others:
-            self._send(self._number)
+            self._finish_query(self._number)
 
     def on_count_request(self, body: SubscribersAsk, sender: NodeId) -> None:
         response = SubscribersAnswer(body.number, self._subscribers.count(body.topic))
@@ -307,16 +309,16 @@ class SubscriberCountQuery:
         if body.subscribers:
             census.found[sender] = body.subscribers
         if not census.waiting:
-            self._send(body.number)
+            self._finish_query(body.number)
 
     def finish_timed_out(self) -> None:
         for number in [n for n, census in self._pending.items() if census.due <= self._out.now]:
-            self._send(number)
+            self._finish_query(number)
         if self._pending:
             self._out.set_timer(CENSUS, min(census.due for census in self._pending.values()))
 
-    def _send(self, number: int) -> None:
-        census = self._pending.pop(number)
+    def _finish_query(self, query_id: int) -> None:
+        census = self._pending.pop(query_id)
         command, counts = census.command, dict(sorted(census.found.items()))
         refusal = self._subscribers.send_to_each(command.topic, command.payload, counts)
         self._out.reply(census.request_id, refusal or ScatterResult(counts, tuple(census.waiting)))

@@ -49,27 +49,27 @@ from cluster.values.members import MemberState, NodeId
 
 
 def tree_neighbours(
-    names: Sequence[NodeId], me: NodeId, topic: str, branches: int
+    members: Sequence[NodeId], me: NodeId, topic: str, fanout: int
 ) -> tuple[NodeId, ...]:
     """Return the neighbours of `me` in a topic's broadcast tree: its parent, followed by its
     children.
 
-    `names` is the sorted list of members, including `me`. Each topic's hash selects its root, which
+    `members` is the sorted list of members, including `me`. Each topic's hash selects its root, which
     spreads the load. The longest path has `2 * ceil(log(n) / log(branches))` links.
 
     Plumtree builds its tree by pruning links that deliver duplicates, which can disconnect a node
     when there are several publishers. Here, every node computes the same tree from the member list.
     While member lists differ, digests recover any messages that the tree misses.
     """
-    if me not in names:
+    if me not in members:
         return ()
-    count = len(names)
+    count = len(members)
     digest = hashlib.blake2b(topic.encode(), digest_size=8).digest()
     root = int.from_bytes(digest, "big") % count
-    position = (names.index(me) - root) % count
-    positions = [(position - 1) // branches] if position else []
-    positions += range(branches * position + 1, min(count, branches * position + branches + 1))
-    return tuple(names[(root + at) % count] for at in positions)
+    position = (members.index(me) - root) % count
+    positions = [(position - 1) // fanout] if position else []
+    positions += range(fanout * position + 1, min(count, fanout * position + fanout + 1))
+    return tuple(members[(root + at) % count] for at in positions)
 
 
 StreamKey = tuple[NodeId, int]
@@ -106,26 +106,26 @@ class PublisherStream(Struct):
     """Lowest number that was received. Earlier messages were published before this node joined."""
 
     @property
-    def highest_received(self) -> int:
+    def highest_received_seq(self) -> int:
         return max(self.above, default=self.floor)
 
-    def has_received(self, number: int) -> bool:
+    def has_received(self, seq: int) -> bool:
         """Return whether the message with this number has been received or abandoned."""
-        return number <= self.floor or number in self.above
+        return seq <= self.floor or seq in self.above
 
-    def mark_received(self, number: int) -> None:
-        self.first = min(self.first, number) if self.first else number
-        self.above.add(number)
+    def mark_received(self, seq: int) -> None:
+        self.first = min(self.first, seq) if self.first else seq
+        self.above.add(seq)
         self._advance_contiguous_prefix()
 
-    def skip_to(self, upto: int) -> int:
-        """Stop waiting for messages up to the number `upto`, and return how many of them were
+    def skip_to(self, last_seq: int) -> MissedCount:
+        """Stop waiting for messages up to the number `last_seq`, and return how many of them were
         missed.
         """
-        received = sum(1 for number in self.above if number <= upto)
-        missed = max(0, upto - max(self.floor, self.first - 1) - received)
-        self.floor = max(self.floor, upto)
-        self.above = {number for number in self.above if number > upto}
+        received = sum(1 for number in self.above if number <= last_seq)
+        missed = max(0, last_seq - max(self.floor, self.first - 1) - received)
+        self.floor = max(self.floor, last_seq)
+        self.above = {number for number in self.above if number > last_seq}
         self._advance_contiguous_prefix()
         return missed
 
@@ -155,7 +155,7 @@ class MessageLog:
         key = (item.origin, item.epoch)
         stream = self._streams.get(key)
         if stream is None:
-            if not self._make_space_for_publisher():
+            if not self._try_make_space_for_publisher():
                 return False
             stream = self._streams[key] = PublisherStream()
         if item.number < 1 or stream.has_received(item.number):
@@ -171,7 +171,7 @@ class MessageLog:
             self._evict_oldest()
         return True
 
-    def _make_space_for_publisher(self) -> bool:
+    def _try_make_space_for_publisher(self) -> bool:
         """Try to make space for tracking another publisher's messages, and return whether there is
         space. If the log is full, a publisher with no retained messages is evicted.
         """
@@ -207,9 +207,9 @@ class MessageLog:
             for (origin, epoch), stream in self._streams.items()
         )
 
-    def is_behind_peer(self, heads: tuple[StreamPosition, ...]) -> bool:
+    def is_behind_peer(self, peer_positions: tuple[StreamPosition, ...]) -> bool:
         """Return whether a peer's digest includes a message that this node hasn't received."""
-        for head in heads:
+        for head in peer_positions:
             stream = self._streams.get((head.origin, head.epoch))
             if stream is None:
                 return True
@@ -221,56 +221,63 @@ class MessageLog:
         return False
 
     def messages_missing_from(
-        self, heads: tuple[StreamPosition, ...], before: int
+        self, peer_positions: tuple[StreamPosition, ...], cutoff_us: int
     ) -> Iterator[BroadcastItem]:
         """Yield the retained messages that a peer hasn't received, according to its digest. Skip
-        messages that arrived after the time `before`.
+        messages that arrived after the time `cutoff_us`.
         """
-        peer_heads = {(h.origin, h.epoch): h for h in heads}
+        peer_heads = {(h.origin, h.epoch): h for h in peer_positions}
         for key, stream in self._streams.items():
             head = peer_heads.get(key) or StreamPosition(*key, 0)
             floor, above = head.floor, frozenset(head.above)
-            span = range(max(floor, 0) + 1, stream.highest_received + 1)
+            span = range(max(floor, 0) + 1, stream.highest_received_seq + 1)
             numbers = span if len(span) <= len(stream.kept) else sorted(stream.kept)
             for number in numbers:
                 kept = stream.kept.get(number)
-                if kept is None or number <= floor or number in above or kept.received_at > before:
+                if (
+                    kept is None
+                    or number <= floor
+                    or number in above
+                    or kept.received_at > cutoff_us
+                ):
                     continue
                 yield kept.item
 
-    def evicted_positions(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
+    def unrecoverable_positions(
+        self, peer_positions: tuple[StreamPosition, ...]
+    ) -> tuple[StreamPosition, ...]:
         """Find the messages that a peer is missing but that this node no longer keeps. Return one
         position for each affected publisher, so that the peer can stop waiting for those messages.
         """
-        peer_heads = {(h.origin, h.epoch): h for h in heads}
+        peer_heads = {(h.origin, h.epoch): h for h in peer_positions}
         positions: list[StreamPosition] = []
         for key, stream in self._streams.items():
             head = peer_heads.get(key) or StreamPosition(*key, 0)
-            if stream.forgotten > head.floor and (lost := self._highest_evicted(stream, head)):
+            if stream.forgotten > head.floor and (lost := self._highest_evicted_seq(stream, head)):
                 positions.append(StreamPosition(*key, lost))
         return tuple(positions)
 
-    def _highest_evicted(self, stream: PublisherStream, head: StreamPosition) -> int:
+    def _highest_evicted_seq(self, stream: PublisherStream, peer_position: StreamPosition) -> int:
         """Return the highest message number that the peer lacks and this node has evicted, or 0."""
-        floor, above = head.floor, frozenset(head.above)
+        floor, above = peer_position.floor, frozenset(peer_position.above)
         for number in range(stream.forgotten, max(floor, stream.forgotten - len(above) - 1), -1):
             if number not in above and number not in stream.kept and stream.has_received(number):
                 return number
         return 0
 
-    def skip_evicted_messages(self, head: StreamPosition) -> int:
-        """Stop waiting for a publisher's messages up to the position `head`, because a peer no
+    def skip_evicted_messages(self, position: StreamPosition) -> MissedCount:
+        """Stop waiting for a publisher's messages up to the position `position`, because a peer no
         longer keeps them. Return the number of messages that were lost.
 
         The result is 0 for an unknown publisher, because its messages were published before this
         node joined.
         """
-        key = (head.origin, head.epoch)
+        key = (position.origin, position.epoch)
         stream = self._streams.get(key)
         if stream is not None:
-            return stream.skip_to(head.floor)
-        if self._make_space_for_publisher():
-            self._streams[key] = PublisherStream(floor=head.floor, forgotten=head.floor)
+            return stream.skip_to(position.floor)
+        if self._try_make_space_for_publisher():
+            self._streams[key] = PublisherStream(floor=position.floor, forgotten=position.floor)
         return 0
 
 
@@ -287,7 +294,7 @@ class Topics:
         self,
         out: Outbox,
         config: SpreadConfig,
-        observe: ObserveConfig,
+        trace_config: ObserveConfig,
         members: Membership,
         rng: Random,
     ) -> None:
@@ -304,13 +311,13 @@ class Topics:
         self._trees: dict[str, tuple[NodeId, ...]] = {}
         self._trees_version = -1
         self.ledger = MessageLog(config)
-        self._tracing = BroadcastTracing(out, observe)
+        self._tracing = BroadcastTracing(out, trace_config)
         self.subscribers = Subscribers(out, config, members, self._tracing)
         self.census = SubscriberCountQuery(out, config, members, self.subscribers)
         self.given_links: tuple[NodeId, ...] = ()
         """Neighbours that an operator configured, or an empty tuple to use the broadcast tree."""
 
-    def _jittered_period_us(self) -> int:
+    def _next_digest_delay_us(self) -> int:
         period = self._config.exchange_period_us
         return period - period // 8 + self._rng.randint(0, period // 4)
 
@@ -331,7 +338,7 @@ class Topics:
         elif refusal := self._validate(request.topic, request.payload):
             self._out.reply(request_id, refusal)
         else:
-            self.census.count_then_send(request_id, request)
+            self.census.count_subscribers_and_send(request_id, request)
 
     def _handle_request(
         self,
@@ -342,11 +349,13 @@ class Topics:
                 refusal = self._validate(topic, payload)
                 return refusal or self.subscribers.send_to_each(topic, payload, direct_copies)
             case PublishCommand(topic, payload):
-                return self._validate(topic, payload) or self._publish(topic, payload, client=True)
+                return self._validate(topic, payload) or self._publish(
+                    topic, payload, from_client=True
+                )
             case SubscribeCommand(topic, subscribers):
                 return self.subscribers.set_subscriber_count(topic, subscribers)
             case ListenCommand(topic, listeners):
-                return self.subscribers.listen(topic, listeners)
+                return self.subscribers.set_listener_count(topic, listeners)
             case TopicQuery(topic):
                 return TopicHistory(self.ledger.history(topic))
             case LinksCommand(links):
@@ -378,15 +387,15 @@ class Topics:
 
     def publish(self, topic: str, payload: bytes) -> BroadcastItem:
         """Publish a message from an internal component without checking limits, and return it."""
-        return self._publish(topic, payload, client=False)
+        return self._publish(topic, payload, from_client=False)
 
-    def _publish(self, topic: str, payload: bytes, *, client: bool) -> BroadcastItem:
+    def _publish(self, topic: str, payload: bytes, *, from_client: bool) -> BroadcastItem:
         out = self._out
         out.published += 1
         self._number += 1
-        traced_at = self._tracing.trace_timestamp(client=client)
+        traced_at = self._tracing.timestamp_if_sampled(from_client=from_client)
         item = BroadcastItem(topic, out.name, out.epoch, self._number, payload, 0, traced_at)
-        if self._accept_item(item, out.name):
+        if self._deliver_if_new(item, out.name):
             self._queue_for_neighbours([item], out.name)
         return item
 
@@ -396,7 +405,9 @@ class Topics:
         """
         received = [replace(item, hops=min(HOPS_MAX, item.hops + 1)) for item in body.items]
         new_items = [
-            item for item in received if self._accept_item(item, sender, repaired=body.recovered)
+            item
+            for item in received
+            if self._deliver_if_new(item, sender, via_repair=body.recovered)
         ]
         for head in body.gone:
             missed = self.ledger.skip_evicted_messages(head)
@@ -407,17 +418,19 @@ class Topics:
             if body.more:
                 self._send_digest(sender, is_reply=True)
 
-    def _accept_item(self, item: BroadcastItem, sender: NodeId, *, repaired: bool = False) -> bool:
+    def _deliver_if_new(
+        self, item: BroadcastItem, sender: NodeId, *, via_repair: bool = False
+    ) -> bool:
         if not self.ledger.add_if_new(item, self._out.now):
             return False
         subscribers = self.subscribers.deliver_broadcast(item)
-        self._tracing.report_arrival(item, sender, subscribers, repaired=repaired)
+        self._tracing.report_arrival(item, sender, subscribers, via_repair=via_repair)
         if not self._exchange_started:
             self._exchange_started = True
-            self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
+            self._out.set_timer(EXCHANGE, self._out.now + self._next_digest_delay_us())
         return True
 
-    def neighbours(self, topic: str) -> tuple[NodeId, ...]:
+    def broadcast_neighbours(self, topic: str) -> tuple[NodeId, ...]:
         """Return the neighbours to which this node forwards a topic's messages."""
         if self.given_links:
             return self.given_links
@@ -430,14 +443,14 @@ class Topics:
         links = self._trees.get(topic)
         if links is None:
             me = self._members.me
-            names = sorted([*self._members.others(MemberState.SUSPECT), me])
+            names = sorted([*self._members.peers(MemberState.SUSPECT), me])
             links = self._trees[topic] = tree_neighbours(names, me, topic, self._config.branches)
         return links
 
     def _queue_for_neighbours(self, items: list[BroadcastItem], sender: NodeId) -> None:
         touched: dict[NodeId, None] = {}
         for item in items:
-            for link in self.neighbours(item.topic):
+            for link in self.broadcast_neighbours(item.topic):
                 if link in (sender, item.origin) or link not in self._members.claims:
                     continue
                 queue = self._queues.setdefault(link, [])
@@ -448,7 +461,7 @@ class Topics:
             due = self._flushed.get(link, -self._config.flush_period_us)
             due += self._config.flush_period_us
             if due <= self._out.now:
-                self._flush(link)
+                self._flush_peer_queue(link)
             elif not self._flush_due or due < self._flush_due:
                 self._flush_due = due
                 self._out.set_timer(FLUSH, due)
@@ -457,18 +470,18 @@ class Topics:
         """Send the queued messages on every link whose flush interval has elapsed."""
         period, now = self._config.flush_period_us, self._out.now
         for link in [n for n in self._queues if self._flushed.get(n, 0) + period <= now]:
-            self._flush(link)
+            self._flush_peer_queue(link)
         waiting = [self._flushed.get(link, now) + period for link in self._queues]
         self._flush_due = min(waiting, default=0)
         if waiting:
             self._out.set_timer(FLUSH, self._flush_due)
 
-    def _flush(self, link: NodeId) -> None:
-        items = self._queues.pop(link, [])
-        if items and self._members.state(link) is not None:
-            self._flushed[link] = self._out.now
+    def _flush_peer_queue(self, peer: NodeId) -> None:
+        items = self._queues.pop(peer, [])
+        if items and self._members.state(peer) is not None:
+            self._flushed[peer] = self._out.now
             for page in self._paginate(items):
-                self._members.send(link, BroadcastItems(page.items))
+                self._members.send(peer, BroadcastItems(page.items))
 
     def _paginate(self, items: Iterable[BroadcastItem]) -> Iterator[BroadcastItems]:
         """Yield at least one batch. Every batch except the last has `more` set."""
@@ -486,12 +499,12 @@ class Topics:
 
     def send_periodic_digest(self) -> None:
         """Send a digest to a random member, and schedule the next exchange."""
-        self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
+        self._out.set_timer(EXCHANGE, self._out.now + self._next_digest_delay_us())
         if self._members.leaving:
             return
         self._exchanges += 1
-        others = self._members.others(MemberState.SUSPECT)
-        dead = [n for n in self._members.others(MemberState.REMOVED) if n not in others]
+        others = self._members.peers(MemberState.SUSPECT)
+        dead = [n for n in self._members.peers(MemberState.REMOVED) if n not in others]
         if dead and (not others or self._exchanges % self._config.exchange_gone_every == 0):
             others = dead
         if others:
@@ -508,7 +521,7 @@ class Topics:
         """
         before = self._out.now - self._config.exchange_settle_us
         page = next(self._paginate(self.ledger.messages_missing_from(body.heads, before)))
-        gone = self.ledger.evicted_positions(body.heads)
+        gone = self.ledger.unrecoverable_positions(body.heads)
         if page.items or gone:
             self._members.send(sender, replace(page, gone=gone, recovered=True))
         if not body.answer and self.ledger.is_behind_peer(body.heads):

@@ -26,7 +26,7 @@ Updating one element rewrites the whole value, whose size is limited by `set_ele
 `map_fields_max` and `value_bytes_max`. Deltas aren't sent between replicas.
 
 To add a type, add its name to `versions.TypeName`. In this module, add its updates to `Update`, its
-state to `State` and its entry to `TYPES`. A state without a `seen` field also needs a case in
+state to `CrdtState` and its entry to `TYPES`. A state without a `seen` field also needs a case in
 `typed_records._with_seen_dots`. The wire format, the HTTP API and the command line use these definitions.
 """
 
@@ -38,7 +38,7 @@ from typing import Annotated, Any, Final, Literal, TypeVar
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.config import DataConfig
+from cluster.config import DataConfig, TimeUs
 from cluster.values.versions import (
     Actor,
     Context,
@@ -73,21 +73,21 @@ class SeenDots(Struct, frozen=True, array_like=True):
 NO_DOTS = SeenDots()
 
 
-def _compact_dots(upto: Context, dots: Iterable[Dot]) -> SeenDots:
+def _compact_dots(version_vector: Context, dots: Iterable[Dot]) -> SeenDots:
     """Return a compact form of a set of update IDs (dots).
 
-    Consecutive counters are folded into the version vector `upto`, which is modified in place. For
-    example, if `upto` has 2 for an actor, the counters 3 and 5 raise it to 3, and 5 is listed
+    Consecutive counters are folded into the version vector `version_vector`, which is modified in place. For
+    example, if `version_vector` has 2 for an actor, the counters 3 and 5 raise it to 3, and 5 is listed
     separately.
     """
     cloud: list[Dot] = []
     for actor, counter in sorted(set(dots)):
-        highest = upto.get(actor, 0)
+        highest = version_vector.get(actor, 0)
         if counter == highest + 1:
-            upto[actor] = counter
+            version_vector[actor] = counter
         elif counter > highest:
             cloud.append((actor, counter))
-    return SeenDots(upto, tuple(cloud))
+    return SeenDots(version_vector, tuple(cloud))
 
 
 def seen_dots(dots: Iterable[Dot]) -> SeenDots:
@@ -123,11 +123,11 @@ def merge_dots(
 # --- updates -------------------------------------------------------------------------------------
 
 # Plain values are limited to integers and strings, so that JSON shows exactly what is stored.
-Plain = Annotated[int, Meta(ge=-(2**53), le=2**53)] | Annotated[str, Meta(max_length=65_536)]
+Scalar = Annotated[int, Meta(ge=-(2**53), le=2**53)] | Annotated[str, Meta(max_length=65_536)]
 """A set element or a register value. Integers are limited to the range that JavaScript represents
 exactly.
 """
-Elements = Annotated[tuple[Plain, ...], Meta(min_length=1, max_length=4_096)]
+Elements = Annotated[tuple[Scalar, ...], Meta(min_length=1, max_length=4_096)]
 FieldName = Annotated[str, Meta(min_length=1, max_length=256)]
 Amount = Annotated[int, Meta(ge=-(2**53), le=2**53)]
 
@@ -157,7 +157,7 @@ class RegisterSet(Struct, frozen=True, array_like=True, tag=4):
     all kept.
     """
 
-    value: Plain
+    value: Scalar
 
 
 class LwwSet(Struct, frozen=True, array_like=True, tag=5):
@@ -165,7 +165,7 @@ class LwwSet(Struct, frozen=True, array_like=True, tag=5):
     lost.
     """
 
-    value: Plain
+    value: Scalar
 
 
 FieldUpdate = CounterAdd | SetAdd | SetRemove | RegisterSet
@@ -207,17 +207,17 @@ def needs_read_first(update: Update) -> bool:
 
 
 # CRDT states. Every state class below has the same four methods. `delta` returns an update as a
-# state that can be joined with any replica. `join` merges two replicas. `shown` returns the value
-# in a form that JSON can encode. `excess` returns an error message if the value exceeds a size
+# state that can be joined with any replica. `join` merges two replicas. `json_value` returns the value
+# in a form that JSON can encode. `size_limit_error` returns an error message if the value exceeds a size
 # limit, and an empty string otherwise.
 
-Shown = Plain | list[Plain] | dict[str, object]
+CrdtJsonValue = Scalar | list[Scalar] | dict[str, object]
 ENTRY_MAX: Final = 2**62
 """Maximum magnitude of one actor's total in a counter. The total must fit in 64 bits on the wire.
 """
 
 
-def sort_values(values: list[Plain]) -> list[Plain]:
+def sort_values(values: list[Scalar]) -> list[Scalar]:
     """Sort values for display, with numbers before strings."""
     return sorted(values, key=lambda v: (isinstance(v, str), v))
 
@@ -243,7 +243,7 @@ class Counter(Struct, frozen=True, array_like=True):
     entries: CounterEntries
     seen: SeenDots
 
-    def delta(self, change: CounterAdd, dot: Dot, _at: int = 0) -> Counter:
+    def delta(self, change: CounterAdd, dot: Dot, _at: TimeUs = 0) -> Counter:
         entries, replaced = _add_to_counter_entry(self.entries, change.amount, dot)
         return Counter(entries, seen_dots([dot, *replaced]))
 
@@ -251,10 +251,10 @@ class Counter(Struct, frozen=True, array_like=True):
         entries = merge_entries(self.entries, self.seen, other.entries, other.seen)
         return Counter(entries, merge_seen_dots(self.seen, other.seen))
 
-    def shown(self) -> int:
+    def json_value(self) -> int:
         return sum(self.entries.values())
 
-    def excess(self, _limits: DataConfig) -> str:
+    def size_limit_error(self, _limits: DataConfig) -> str:
         return _counter_range_error(self.entries)
 
 
@@ -274,7 +274,7 @@ def _counter_range_error(entries: CounterEntries) -> str:
     return ""
 
 
-Members = dict[Plain, tuple[Dot, ...]]
+Members = dict[Scalar, tuple[Dot, ...]]
 """For each set element, the dots of the additions that are still in effect. Each element has at
 least one dot.
 """
@@ -292,7 +292,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
     members: Members
     seen: SeenDots
 
-    def delta(self, change: SetAdd | SetRemove, dot: Dot, _at: int = 0) -> AddWinsSet:
+    def delta(self, change: SetAdd | SetRemove, dot: Dot, _at: TimeUs = 0) -> AddWinsSet:
         members, replaced = _set_members_delta(self.members, change, dot)
         return AddWinsSet(members, seen_dots([dot, *replaced]))
 
@@ -300,10 +300,10 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
         members = merge_set_members(self.members, self.seen, other.members, other.seen)
         return AddWinsSet(members, merge_seen_dots(self.seen, other.seen))
 
-    def shown(self) -> list[Plain]:
+    def json_value(self) -> list[Scalar]:
         return sort_values(list(self.members))
 
-    def excess(self, limits: DataConfig) -> str:
+    def size_limit_error(self, limits: DataConfig) -> str:
         return _set_size_error(self.members, limits)
 
 
@@ -343,7 +343,7 @@ def _set_size_error(members: Members, limits: DataConfig) -> str:
     return ""
 
 
-RegisterEntries = dict[Dot, Plain]
+RegisterEntries = dict[Dot, Scalar]
 
 
 class Register(Struct, frozen=True, array_like=True):
@@ -356,21 +356,21 @@ class Register(Struct, frozen=True, array_like=True):
     entries: RegisterEntries
     seen: SeenDots
 
-    def delta(self, change: RegisterSet, dot: Dot, _at: int = 0) -> Register:
+    def delta(self, change: RegisterSet, dot: Dot, _at: TimeUs = 0) -> Register:
         return Register({dot: change.value}, seen_dots([dot, *self.entries]))
 
     def join(self, other: Register) -> Register:
         entries = merge_entries(self.entries, self.seen, other.entries, other.seen)
         return Register(entries, merge_seen_dots(self.seen, other.seen))
 
-    def shown(self) -> list[Plain]:
+    def json_value(self) -> list[Scalar]:
         return _distinct_values(self.entries)
 
-    def excess(self, _limits: DataConfig) -> str:
+    def size_limit_error(self, _limits: DataConfig) -> str:
         return ""
 
 
-def _distinct_values(entries: RegisterEntries) -> list[Plain]:
+def _distinct_values(entries: RegisterEntries) -> list[Scalar]:
     return sort_values(list(dict.fromkeys(entries.values())))
 
 
@@ -385,7 +385,7 @@ class Lww(Struct, frozen=True, array_like=True):
     The type exists because users expect it, and it is labelled as lossy wherever it is displayed.
     """
 
-    value: Plain = ""
+    value: Scalar = ""
     at: Annotated[int, Meta(ge=0, le=2**62)] = 0
     """Time of the update in microseconds, later than any update that the replica had seen. It is 0
     if the register was never set.
@@ -393,16 +393,16 @@ class Lww(Struct, frozen=True, array_like=True):
     actor: str = ""
     counter: int = 0
 
-    def delta(self, change: LwwSet, dot: Dot, at: int = 0) -> Lww:
+    def delta(self, change: LwwSet, dot: Dot, at: TimeUs = 0) -> Lww:
         return Lww(change.value, max(at, self.at + 1), *dot)
 
     def join(self, other: Lww) -> Lww:
         return max(self, other, key=lambda state: (state.at, state.actor, state.counter))
 
-    def shown(self) -> Plain:
+    def json_value(self) -> Scalar:
         return self.value
 
-    def excess(self, _limits: DataConfig) -> str:
+    def size_limit_error(self, _limits: DataConfig) -> str:
         return ""
 
 
@@ -423,7 +423,7 @@ class FieldMap(Struct, frozen=True, array_like=True):
     registers: dict[str, RegisterEntries]
     seen: SeenDots
 
-    def delta(self, change: MapUpdate | MapRemove, dot: Dot, _at: int = 0) -> FieldMap:
+    def delta(self, change: MapUpdate | MapRemove, dot: Dot, _at: TimeUs = 0) -> FieldMap:
         name = change.field
         if isinstance(change, MapRemove):
             return FieldMap({}, {}, {}, seen_dots([dot, *self._field_dots(name)]))
@@ -452,7 +452,7 @@ class FieldMap(Struct, frozen=True, array_like=True):
             merge_seen_dots(a, b),
         )
 
-    def shown(self) -> dict[str, object]:
+    def json_value(self) -> dict[str, object]:
         """Return the map's values as a dictionary, keyed by field name. If fields of different
         types share a name, that name maps to a nested dictionary, keyed by type.
         """
@@ -468,12 +468,12 @@ class FieldMap(Struct, frozen=True, array_like=True):
             for name, types in sorted(by_name.items())
         }
 
-    def types_of(self, name: str) -> list[str]:
+    def field_types(self, name: str) -> list[str]:
         """Return the types of the fields that have this name."""
         fields_by_type = {"counter": self.counters, "set": self.sets, "register": self.registers}
         return [kind for kind, fields in fields_by_type.items() if name in fields]
 
-    def excess(self, limits: DataConfig) -> str:
+    def size_limit_error(self, limits: DataConfig) -> str:
         if len(self.counters) + len(self.sets) + len(self.registers) > limits.map_fields_max:
             return f"the map would exceed the limit of {limits.map_fields_max} fields"
         errors = [_counter_range_error(entries) for entries in self.counters.values()]
@@ -486,14 +486,14 @@ def _merge_fields(
     seen_a: SeenDots,
     b: dict[str, dict[F, V]],
     seen_b: SeenDots,
-    join_stores: Callable[[dict[F, V], SeenDots, dict[F, V], SeenDots], dict[F, V]],
+    merge_field: Callable[[dict[F, V], SeenDots, dict[F, V], SeenDots], dict[F, V]],
 ) -> dict[str, dict[F, V]]:
     names = sorted({*a, *b})
-    joined = {name: join_stores(a.get(name, {}), seen_a, b.get(name, {}), seen_b) for name in names}
+    joined = {name: merge_field(a.get(name, {}), seen_a, b.get(name, {}), seen_b) for name in names}
     return {name: store for name, store in joined.items() if store}
 
 
-State = Counter | AddWinsSet | FieldMap | Register | Lww
+CrdtState = Counter | AddWinsSet | FieldMap | Register | Lww
 
 
 # --- parsing updates from JSON -------------------------------------------------------------------
@@ -509,7 +509,7 @@ class _SetChangeBody(Struct, forbid_unknown_fields=True):
 
 
 class _SetValueBody(Struct, forbid_unknown_fields=True):
-    set: Plain
+    set: Scalar
 
 
 class _RemoveFieldBody(Struct, forbid_unknown_fields=True):
@@ -550,7 +550,7 @@ ChangeArgument = Literal["number", "elements", "value", "field"]
 class CrdtType(Struct, frozen=True):
     """Description of one CRDT type: its empty state, its update classes and its JSON parser."""
 
-    empty: State
+    empty: CrdtState
     updates: tuple[type[Update], ...]
     change: Callable[[bytes], Update]
     """Function that parses an update from JSON. It raises a msgspec error if the JSON is invalid.
@@ -603,26 +603,26 @@ TYPE_OF: Final[dict[type[Update], TypeName]] = {
 }
 """The CRDT type to which each update class applies."""
 
-_NAMES: Final[dict[type[State], TypeName]] = {type(t.empty): name for name, t in TYPES.items()}
+_NAMES: Final[dict[type[CrdtState], TypeName]] = {type(t.empty): name for name, t in TYPES.items()}
 
 
-def type_name(state: State) -> TypeName:
+def type_name(state: CrdtState) -> TypeName:
     return _NAMES[type(state)]
 
 
-def to_json_value(state: State) -> Shown:
+def to_json_value(state: CrdtState) -> CrdtJsonValue:
     """Return the value of a CRDT state in a form that JSON can encode."""
-    return state.shown()
+    return state.json_value()
 
 
-def merge_states(a: State, b: State) -> State:
+def merge_states(a: CrdtState, b: CrdtState) -> CrdtState:
     """Merge two CRDT states, which must have the same type."""
     assert type(a) is type(b), "cannot join states of different types"
     other: Any = b
     return a.join(other)
 
 
-def apply_update(state: State, update: Update, dot: Dot, at: int = 0) -> State:
+def apply_update(state: CrdtState, update: Update, dot: Dot, at: TimeUs = 0) -> CrdtState:
     """Return the state after applying an update, which has the unique ID `dot` and the time `at` in
     microseconds.
 

@@ -18,14 +18,14 @@ LastingFault = Literal[
 """Faults that stay active until another action ends them."""
 FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
 """The name of a fault in facts and recordings."""
-FaultOrder = Literal[
+FaultCommand = Literal[
     "kill", "start", "pause", "resume", "isolate", "cut", "partition", "heal", "lose", "slow",
     "wipe", "add", "drain", "leave", "undo", "reconnect",
 ]  # fmt: skip
 """The fault commands that users can run on a live cluster. `undo` reverts the latest command.
 `reconnect` heals every cut like `heal`, but `undo` can't revert it.
 """
-ORDERS: Final[dict[str, FaultOrder]] = {order: order for order in get_args(FaultOrder)}
+ORDERS: Final[dict[str, FaultCommand]] = {order: order for order in get_args(FaultCommand)}
 
 ActiveFaultDescriptions = tuple[str, ...]
 Direction = Literal["both", "in", "out"]
@@ -60,7 +60,7 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
     """Text that follows the node's name after the fault is injected, as in "n4 killed"."""
     help: str
     by: tuple[FaultInjector, ...]
-    order: FaultOrder | None = None
+    order: FaultCommand | None = None
     """The command that injects the fault, if it differs from `kind`."""
     progress_text: str = ""
     """Template for the dashboard's progress message, such as "killing {}"."""

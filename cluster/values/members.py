@@ -28,7 +28,7 @@ NOBODY: Final = NodeId("")
 
 
 @lru_cache(maxsize=4_096)
-def natural_order(name: str) -> tuple[tuple[int, int, str], ...]:
+def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
     """Return a sort key that compares digits numerically, so that n2 sorts before n10."""
     parts = re.findall(r"(\d+)|(\D)", name + "\0")
     return tuple((0, int(digits), "") if digits else (1, 0, char) for digits, char in parts)
@@ -62,7 +62,7 @@ class MemberState(IntEnum):
     LEFT = 4
 
     @property
-    def word(self) -> str:
+    def label(self) -> str:
         """The name of the state in the dashboard and in `--json` output."""
         return self.name.lower()
 
@@ -99,16 +99,16 @@ class Claim(Struct, frozen=True, array_like=True):
     """
 
     @property
-    def forgotten(self) -> bool:
+    def is_forcibly_removed(self) -> bool:
         """Whether an operator declared the member permanently lost. The state is LEFT, with an
         `accuser`.
         """
         return self.state is LEFT and self.accuser != NOBODY
 
     @property
-    def order(self) -> tuple[int, int, int]:
+    def precedence_key(self) -> tuple[int, int, int]:
         """The sort key that determines which of two records of a member is newer."""
-        return (self.epoch, self.incarnation, self.state + self.forgotten)
+        return (self.epoch, self.incarnation, self.state + self.is_forcibly_removed)
 
     @property
     def on_ring(self) -> bool:
@@ -120,4 +120,4 @@ class Claim(Struct, frozen=True, array_like=True):
 
 def supersedes(new: Claim, old: Claim | None) -> bool:
     """Return whether the membership record `new` is newer than `old`, or `old` is None."""
-    return old is None or new.order > old.order
+    return old is None or new.precedence_key > old.precedence_key

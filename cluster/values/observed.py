@@ -238,7 +238,7 @@ class ObservedRing(Struct, frozen=True, array_like=True):
         return self.opinions[0].layout
 
     @property
-    def agreed(self) -> bool:
+    def all_nodes_agree(self) -> bool:
         """Whether all nodes that have the ring use the same layout."""
         return len(self.opinions) == 1
 

@@ -90,7 +90,7 @@ class FlowEntry(Struct, frozen=True, array_like=True):
     stopped: bool = False
 
     @property
-    def order(self) -> tuple[int, NodeId]:
+    def precedence_key(self) -> tuple[int, NodeId]:
         return (self.version, self.by)
 
 

@@ -31,7 +31,7 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from cluster.config import ARCHIVED_RECEIPTS_MAX, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX
+from cluster.config import ARCHIVED_RECEIPTS_MAX, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX, TimeUs
 
 ID_BYTES: Final = 8
 """Size of a write's identifier. It has to be unique only among the receipts of one key."""
@@ -48,9 +48,9 @@ class WriteId(Struct, frozen=True, array_like=True, gc=False):
     attempt has an unknown outcome.
     """
 
-    def repeated(self, after_us: int) -> WriteId:
-        """Return the identity for a repeat that is sent `after_us` after this attempt."""
-        return WriteId(self.write, min(self.age_us + max(after_us, 1), 2**62))
+    def for_retry(self, elapsed_us: int) -> WriteId:
+        """Return the identity for a repeat that is sent `elapsed_us` after this attempt."""
+        return WriteId(self.write, min(self.age_us + max(elapsed_us, 1), 2**62))
 
 
 def derive_write_id(*parts: object) -> WriteId:
@@ -114,7 +114,7 @@ def join_receipts(a: Receipts, b: Receipts) -> Receipts:
     return tuple(sorted(joined.values()))
 
 
-def is_one_write_later(new: Receipts, old: Receipts) -> bool:
+def has_one_new_receipt(new: Receipts, old: Receipts) -> bool:
     """Return whether `new` is the result of adding one receipt to `old` and trimming it."""
     earlier = new[:-1]
     return earlier == old or (
@@ -176,10 +176,12 @@ class ReceiptArchive:
             if not oldest:
                 del self._keys[oldest_key]
 
-    def find(self, key: bytes, receipts: Receipts, write_id: WriteId) -> Receipts:
-        """Return the receipts of a write, from the key's `receipts` or from the archive."""
+    def find(self, key: bytes, stored_receipts: Receipts, write_id: WriteId) -> Receipts:
+        """Return the receipts of a write, from the key's `stored_receipts` or from the archive."""
         archived = self._keys[key].get(write_id.write) if key in self._keys else None
-        return find_receipts(receipts if archived is None else (*receipts, archived), write_id)
+        return find_receipts(
+            stored_receipts if archived is None else (*stored_receipts, archived), write_id
+        )
 
     def retried_write_receipts(self, key: bytes, receipts: Receipts) -> Receipts:
         """Return the archived receipts of the repeated writes among `receipts`, oldest first."""
@@ -189,7 +191,7 @@ class ReceiptArchive:
         writes = set(map(_write_of, filter(_is_repeated, receipts)))
         return tuple(sorted(archived[write] for write in writes if write in archived))
 
-    def covers_writes_since(self, key: bytes, receipts: Receipts, since: int) -> bool:
+    def covers_writes_since(self, key: bytes, receipts: Receipts, since: TimeUs) -> bool:
         """Return whether the key's `receipts` and the archive together cover every write since the
         time `since`. The serials must be consecutive, as those of a master are.
         """

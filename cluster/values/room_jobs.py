@@ -73,7 +73,7 @@ class JobResult(Struct, frozen=True, array_like=True, gc=False):
     events: tuple[Annotated[bytes, Meta(max_length=EVENT_BYTES_MAX)], ...] = ()
 
     @property
-    def stalled(self) -> bool:
+    def is_timeout_or_fatal(self) -> bool:
         """Whether the job timed out or failed fatally. Such a failure also delays the node's other
         user-defined rooms.
         """
@@ -107,14 +107,14 @@ decode_result: Final = msgspec.msgpack.Decoder(JobResult).decode
 """Decodes a result and enforces its limits. Raises one of `UNDECODABLE`."""
 
 
-def failed(failure: JobFailure, detail: str) -> JobResult:
+def failed_result(failure: JobFailure, detail: str) -> JobResult:
     """Return the result of a failed job. `detail` is truncated and escaped, so that it forms one
     printable line.
     """
-    return JobResult(failure, printable(detail[:DETAIL_CHARS_MAX])[:DETAIL_CHARS_MAX])
+    return JobResult(failure, escape_unprintable(detail[:DETAIL_CHARS_MAX])[:DETAIL_CHARS_MAX])
 
 
-def printable(text: str) -> str:
+def escape_unprintable(text: str) -> str:
     """Escape control characters and lone surrogates."""
     if text.isprintable():
         return text

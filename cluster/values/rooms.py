@@ -31,7 +31,7 @@ CONTENT_TYPE: Final = "application/x-masterless.room"
 FENCED: Final = "fenced"
 """The error code of a write that is rejected because another process holds a higher token."""
 
-Keep = Literal["memory", "heir", "checkpoint"]
+Durability = Literal["memory", "heir", "checkpoint"]
 """Durability of a room's state. With `memory`, the state is lost when the room's process exits.
 With `heir`, it survives a crash of the process but not of its node (`runner.StateHeirs`). With
 `checkpoint`, it survives a node failure, because it is written to the key-value store before any
@@ -52,7 +52,7 @@ class Token(Struct, frozen=True, array_like=True, order=True):
         return f"{self.number} of {self.node}" if self.number else "none"
 
     @property
-    def actor(self) -> str:
+    def writer_id(self) -> str:
         return f"{self.number}.{self.node}.{self.epoch:x}"
 
 
@@ -65,7 +65,7 @@ class Checkpoint(Struct, frozen=True, array_like=True):
     """
 
     behaviour: BehaviourName
-    keep: Keep
+    keep: Durability
     token: Token
     argument: bytes
     """The argument with which the room was opened."""
@@ -95,7 +95,7 @@ def room_key(name: str) -> bytes:
     return PREFIX + name.encode()
 
 
-def room_of(key: bytes) -> str | None:
+def room_name_from_key(key: bytes) -> str | None:
     """Return the name of the room whose record has this key, or None if the key isn't a room key."""
     return key[len(PREFIX) :].decode("utf-8", "replace") if key.startswith(PREFIX) else None
 
@@ -147,17 +147,17 @@ def parse_fence_number(error_message: str) -> int:
     return int(match.group(1)) if match else 0
 
 
-def read_fence(token_number: int, error_message: str) -> int:
+def blocking_token_number(reported_number: int, error_message: str) -> int:
     """Return the number of the fencing token that blocked a write, or 0 if no token blocked it.
 
-    `token_number` and `error_message` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
+    `reported_number` and `error_message` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
     message is read only if the field is unset, which is the case if a node of release 0.1 sent or
     relayed it.
     """
-    return token_number or parse_fence_number(error_message)
+    return reported_number or parse_fence_number(error_message)
 
 
-def fencing_token(stored: Versions, incoming: Versions) -> Token:
+def find_blocking_token(stored: Versions, incoming: Versions) -> Token:
     """Check whether a write to a room's record comes from an outdated owner. Return the stored
     fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
 

@@ -45,7 +45,7 @@ class RingTable(Struct, frozen=True, array_like=True):
     """
 
     @property
-    def undivided(self) -> bool:
+    def is_single_shard(self) -> bool:
         """Whether a single master owns all data, so that there is no ring to display."""
         return self.led and self.partitions == 1
 
@@ -74,7 +74,7 @@ class TreeComparison(Struct, frozen=True, array_like=True, gc=False):
     """Number of shared partitions that either node is still indexing or transferring."""
 
     @property
-    def clean(self) -> bool:
+    def is_in_sync(self) -> bool:
         """Whether all shared partitions matched in the last comparison, apart from recent writes."""
         return self.at > 0 and not self.differing and not self.unready
 
@@ -107,18 +107,18 @@ added exactly.
 _PRECISION_BITS = 3
 
 
-def duration_bucket_index(us: int) -> int:
+def duration_bucket_index(duration_us: int) -> int:
     """Return the histogram bucket for a duration in microseconds.
 
     As in HdrHistogram, each doubling has eight buckets, so a bucket's midpoint is within 6% of the
     duration. Each duration below 8 microseconds has its own bucket.
     """
-    us = max(0, us)
-    shift = us.bit_length() - 1 - _PRECISION_BITS
-    return us if shift < 1 else (shift << _PRECISION_BITS) + (us >> shift)
+    duration_us = max(0, duration_us)
+    shift = duration_us.bit_length() - 1 - _PRECISION_BITS
+    return duration_us if shift < 1 else (shift << _PRECISION_BITS) + (duration_us >> shift)
 
 
-def bucket_midpoint(bucket: int) -> float:
+def bucket_midpoint_us(bucket: int) -> float:
     """Return the midpoint of a histogram bucket, in microseconds."""
     shift = (bucket >> _PRECISION_BITS) - 1
     if shift < 1:
@@ -133,7 +133,7 @@ def percentile_us(histogram: DurationBuckets, percent: int) -> float:
     for bucket in sorted(histogram):
         rank -= histogram[bucket]
         if rank < 0:
-            return bucket_midpoint(bucket)
+            return bucket_midpoint_us(bucket)
     return -1.0
 
 
@@ -368,7 +368,7 @@ class RoomRow(Struct, frozen=True, array_like=True):
     to: NodeId = NOBODY
     """The node that the room is moving to, if any."""
     keep: str = ""
-    """The room's durability mode (`cluster.values.rooms.Keep`), or an empty string if unknown.
+    """The room's durability mode (`cluster.values.rooms.Durability`), or an empty string if unknown.
     """
     blocked: bool = False
     """Whether the room can't acknowledge changes because too few replicas are reachable."""

@@ -104,7 +104,7 @@ class StepMessage(Struct, frozen=True, tag="message"):
     behind: str = ""
     """The label of the earlier message that blocks this message's TCP connection, if any."""
 
-    def command(self, verb: StepVerb) -> StepCommand:
+    def to_command(self, verb: StepVerb) -> StepCommand:
         return StepCommand(verb, self.sender, self.receiver, self.kind, nth=self.nth)
 
 
@@ -163,7 +163,9 @@ class StepState(Struct, frozen=True):
     serial: int = 0
     """Identifies the last step. Unlike `steps`, it doesn't restart when step mode begins again."""
 
-    def fire_command(self, index: int) -> StepCommand:
+    def fire_timer_command(self, timer_index: int) -> StepCommand:
         """Return the command that fires the timer at this index of `timers`."""
-        node = self.timers[index].node
-        return StepCommand("fire", node, nth=sum(t.node == node for t in self.timers[: index + 1]))
+        node = self.timers[timer_index].node
+        return StepCommand(
+            "fire", node, nth=sum(t.node == node for t in self.timers[: timer_index + 1])
+        )

@@ -8,12 +8,14 @@ from typing import Final, Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.config import DataConfig
+from cluster.config import DataConfig, TimeUs
 from cluster.undecodable import UNDECODABLE
 from cluster.values.crdt import (
     TYPE_OF,
     TYPES,
     AddWinsSet,
+    CrdtJsonValue,
+    CrdtState,
     Dot,
     FieldMap,
     Lww,
@@ -22,8 +24,6 @@ from cluster.values.crdt import (
     SeenDots,
     SetAdd,
     SetRemove,
-    Shown,
-    State,
     Update,
     apply_update,
     merge_seen_dots,
@@ -44,7 +44,7 @@ PREFIX: Final = TYPED_PREFIX
 """Prefix of the content types that are reserved for typed values. Clients can't use them for plain
 values.
 """
-_DECODERS: Final[dict[str, msgspec.msgpack.Decoder[State]]] = {
+_DECODERS: Final[dict[str, msgspec.msgpack.Decoder[CrdtState]]] = {
     PREFIX + name: msgspec.msgpack.Decoder(type(kind.empty)) for name, kind in TYPES.items()
 }
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -72,7 +72,7 @@ def is_reserved_type(content_type: str) -> bool:
     return content_type.strip().lower().startswith(PREFIX)
 
 
-def decode(sibling: Sibling) -> State | None:
+def decode_crdt_state(sibling: Sibling) -> CrdtState | None:
     """Decode the CRDT state in a sibling. Return None if the sibling is a plain value or a
     tombstone.
     """
@@ -85,17 +85,17 @@ def decode(sibling: Sibling) -> State | None:
         return None  # Invalid data from a peer is treated as a plain value.
 
 
-def merged_crdt_state(versions: Versions) -> State | None:
+def merged_crdt_state(versions: Versions) -> CrdtState | None:
     """Merge a key's concurrent values into one CRDT state. Return None unless they all have the
     same CRDT type.
 
     Tombstones are ignored, because an update takes precedence over a concurrent delete.
     """
-    states: list[State] = []
+    states: list[CrdtState] = []
     for sibling in versions.siblings:
         if sibling.value is None:
             continue
-        state = decode(sibling)
+        state = decode_crdt_state(sibling)
         if state is None:
             return None
         states.append(state)
@@ -123,7 +123,7 @@ def _drop_repeated_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSe
     return AddWinsSet(members, state.seen)
 
 
-def _restore_receipted_dots(
+def _keep_dots_with_receipts(
     old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
 ) -> AddWinsSet:
     """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
@@ -137,7 +137,7 @@ def _restore_receipted_dots(
     return AddWinsSet(members, new.seen)
 
 
-def type_and_value(versions: Versions) -> tuple[TypeName, Shown] | None:
+def type_and_value(versions: Versions) -> tuple[TypeName, CrdtJsonValue] | None:
     """Return the type name and the JSON-compatible value of a key, or None if the value isn't
     typed.
 
@@ -146,11 +146,11 @@ def type_and_value(versions: Versions) -> tuple[TypeName, Shown] | None:
     single value.
     """
     state = merged_crdt_state(versions)
-    return None if state is None else (type_name(state), state.shown())
+    return None if state is None else (type_name(state), state.json_value())
 
 
-def update_versions(
-    stored: Versions, actor: str, update: Update, at: int, limits: DataConfig
+def apply_crdt_update(
+    stored: Versions, actor: str, update: Update, at: TimeUs, limits: DataConfig
 ) -> Versions | UpdateRejection:
     """Apply a CRDT update to a key's stored versions, and return the new versions. `actor` is the
     ID of the writer. If the update can't be applied, return an `UpdateRejection`.
@@ -176,7 +176,7 @@ def update_versions(
     if stored.receipts and isinstance(update, SetAdd):
         assert isinstance(old_state, AddWinsSet)
         assert isinstance(new_state, AddWinsSet)
-        new_state = _restore_receipted_dots(old_state, new_state, update, stored.receipts)
+        new_state = _keep_dots_with_receipts(old_state, new_state, update, stored.receipts)
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
@@ -184,22 +184,22 @@ def update_versions(
             return UpdateRejection(
                 f"the value would have {len(blob)} bytes, but {limit_text}", "value-too-long"
             )
-        if excess := new_state.excess(limits):
+        if excess := new_state.size_limit_error(limits):
             return UpdateRejection(excess, "limit-exceeded")
     return put(stored, stored.context, actor, blob, PREFIX + update_type, at)
 
 
-def _with_seen_dots(state: State, additional_dots: SeenDots) -> State:
+def _with_seen_dots(state: CrdtState, additional_dots: SeenDots) -> CrdtState:
     if isinstance(state, Lww):
         return state
     return msgspec.structs.replace(state, seen=merge_seen_dots(state.seen, additional_dots))
 
 
-def _field_type_error(state: State, update: Update) -> str:
+def _field_type_error(state: CrdtState, update: Update) -> str:
     if not isinstance(state, FieldMap) or not isinstance(update, MapUpdate):
         return ""
     update_type = TYPE_OF[type(update.update)]
-    existing_types = state.types_of(update.field)
+    existing_types = state.field_types(update.field)
     if not existing_types or update_type in existing_types:
         return ""
     return f"the field {update.field[:40]!r} is a {existing_types[0]}, not a {update_type}; remove it first"

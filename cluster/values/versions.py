@@ -24,7 +24,8 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.values.receipts import Receipts, is_one_write_later, join_receipts, trim_receipts
+from cluster.config import TimeUs
+from cluster.values.receipts import Receipts, has_one_new_receipt, join_receipts, trim_receipts
 
 TYPED_PREFIX: Final = "application/vnd.masterless."
 """Prefix of the content types of typed values (`cluster.values.crdt`)."""
@@ -108,7 +109,7 @@ def merge(a: Versions, b: Versions) -> Versions:
     if a == b:
         return a
     if _supersedes_all(b, a):
-        if not a.receipts or is_one_write_later(b.receipts, a.receipts):
+        if not a.receipts or has_one_new_receipt(b.receipts, a.receipts):
             return b
         return with_receipts(b, a.receipts)
     dots_a, dots_b = set(map(_dot_of, a.siblings)), set(map(_dot_of, b.siblings))
@@ -120,8 +121,11 @@ def merge(a: Versions, b: Versions) -> Versions:
     if not a.receipts and not b.receipts:
         return merged
     receipts = join_receipts(a.receipts, b.receipts)
-    deleted = (*_deleted_crdt_siblings(a, b, receipts), *_deleted_crdt_siblings(b, a, receipts))
-    return _drop_repeats(merged, receipts, deleted)
+    deleted = (
+        *_crdt_siblings_deleted_by(a, b, receipts),
+        *_crdt_siblings_deleted_by(b, a, receipts),
+    )
+    return _drop_duplicate_writes(merged, receipts, deleted)
 
 
 def with_receipts(versions: Versions, receipts: Receipts) -> Versions:
@@ -135,7 +139,9 @@ def _is_crdt(sibling: Sibling) -> bool:
     return sibling.content_type.startswith(TYPED_PREFIX)
 
 
-def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling, ...]) -> Versions:
+def _drop_duplicate_writes(
+    versions: Versions, receipts: Receipts, deleted: tuple[Sibling, ...]
+) -> Versions:
     """Return `versions` with `receipts`, and without the siblings that repeat a superseded write.
 
     A typed sibling also contains earlier updates, so it is dropped only if it is in `deleted`.
@@ -153,27 +159,29 @@ def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling
     return Versions(versions.context, kept, trim_receipts(receipts, live))
 
 
-def _deleted_crdt_siblings(a: Versions, b: Versions, receipts: Receipts) -> tuple[Sibling, ...]:
-    """Return the typed siblings of `a` if `b` has deleted or overwritten all of their updates. This
-    is the case if every write that `b` hasn't seen is another attempt of a write that it has seen.
+def _crdt_siblings_deleted_by(
+    local: Versions, other: Versions, receipts: Receipts
+) -> tuple[Sibling, ...]:
+    """Return the typed siblings of `local` if `other` has deleted or overwritten all of their updates. This
+    is the case if every write that `other` hasn't seen is another attempt of a write that it has seen.
     """
-    typed = tuple(filter(_is_crdt, a.siblings))
-    if not typed or any(map(_is_crdt, b.siblings)):
+    typed = tuple(filter(_is_crdt, local.siblings))
+    if not typed or any(map(_is_crdt, other.siblings)):
         return ()
-    seen = {r.write for r in receipts if b.context.get(r.actor, 0) >= r.counter}
+    seen = {r.write for r in receipts if other.context.get(r.actor, 0) >= r.counter}
     repeats = {(r.actor, r.counter) for r in receipts if r.write in seen}
     has_nothing_new = all(
         (actor, counter) in repeats
-        for actor, highest in a.context.items()
-        for counter in range(b.context.get(actor, 0) + 1, highest + 1)
+        for actor, highest in local.context.items()
+        for counter in range(other.context.get(actor, 0) + 1, highest + 1)
     )
     return typed if has_nothing_new else ()
 
 
-def includes_versions(a: Versions, b: Versions) -> bool:
-    """Return whether `a` already contains or supersedes every version in `b`."""
-    merged = merge(a, b)
-    return merged is a or same_versions(merged, a)
+def includes_versions(container: Versions, candidate: Versions) -> bool:
+    """Return whether `container` already contains or supersedes every version in `candidate`."""
+    merged = merge(container, candidate)
+    return merged is container or same_versions(merged, container)
 
 
 def same_versions(a: Versions, b: Versions) -> bool:
@@ -187,7 +195,7 @@ def put(
     actor: str,
     value: bytes | None,
     content_type: str,
-    written_at: int,
+    written_at: TimeUs,
 ) -> Versions:
     """Return a key's versions after a client writes `value` with the causal context `context`.
 
@@ -203,8 +211,8 @@ def put(
     joined[actor] = counter
     if len(kept) == 1 or not stored.receipts:
         return Versions(joined, tuple(kept), stored.receipts)
-    deleted = _deleted_crdt_siblings(stored, Versions(context, ()), stored.receipts)
-    return _drop_repeats(Versions(joined, tuple(kept)), stored.receipts, deleted)
+    deleted = _crdt_siblings_deleted_by(stored, Versions(context, ()), stored.receipts)
+    return _drop_duplicate_writes(Versions(joined, tuple(kept)), stored.receipts, deleted)
 
 
 def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
@@ -251,23 +259,27 @@ class Record(Struct, frozen=True, array_like=True, gc=False):
     local_actor: str = msgspec.field(name="mine", default="")
 
 
-def actor_for_write(
-    stored: Record | None, node: str, epoch: int, serial: int, retired_serial: int = 0
+def actor_id_for_write(
+    stored: Record | None,
+    node: str,
+    boot_epoch: int,
+    next_serial: int,
+    last_retired_serial: int = 0,
 ) -> str:
     """Return the writer ID (the actor in the version vector) for a new write to a record.
 
-    The record's existing ID is reused only if the node created it since its last start. `serial`
-    must be unique since that start. IDs with a serial up to `retired_serial` aren't reused, because a
+    The record's existing ID is reused only if the node created it since its last start. `next_serial`
+    must be unique since that start. IDs with a serial up to `last_retired_serial` aren't reused, because a
     failed disk write might have rolled the record back to before a version that other replicas
     already have.
     """
-    prefix = f"{node}.{epoch:x}."
+    prefix = f"{node}.{boot_epoch:x}."
     own_actor = stored.local_actor if stored is not None else ""
     if own_actor.startswith(prefix) and (
-        not retired_serial or int(own_actor[len(prefix) :], 16) > retired_serial
+        not last_retired_serial or int(own_actor[len(prefix) :], 16) > last_retired_serial
     ):
         return own_actor
-    return f"{prefix}{serial:x}"
+    return f"{prefix}{next_serial:x}"
 
 
 def node_of_actor(actor: str) -> str:
@@ -331,7 +343,7 @@ TypeName = Literal["counter", "set", "map", "register", "lww"]
 Kind = Literal["value", "deleted", TypeName, "room"]
 
 
-class RoomCopyShown(Struct, frozen=True):
+class RoomRecordJson(Struct, frozen=True):
     """A summary of a room's stored record, for display."""
 
     behaviour: str
@@ -343,7 +355,7 @@ class RoomCopyShown(Struct, frozen=True):
     failed: bool
 
 
-class SiblingShown(Struct, frozen=True):
+class SiblingJson(Struct, frozen=True):
     """One sibling of a key, in the form that the HTTP API returns."""
 
     actor: str
@@ -357,14 +369,14 @@ class SiblingShown(Struct, frozen=True):
     size: int
     value: str
     """The start of the value in base64, or a typed value as JSON text."""
-    room: RoomCopyShown | None = None
+    room: RoomRecordJson | None = None
 
 
-class CopyShown(Struct, frozen=True):
+class ReplicaJson(Struct, frozen=True):
     """One node's replica of a key, as `GET /kv/KEY?here=1` returns it."""
 
     node: str
     owner: bool
     """Whether the node owns the key in its current ring."""
     context: Context
-    siblings: tuple[SiblingShown, ...]
+    siblings: tuple[SiblingJson, ...]

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from cluster.lab.processes import CleanupProcess
 from cluster.runtime.process import send_signal
-from talk.pictures.beam import BeamResult, DownNotice
+from talk.pictures.beam import BeamStatus, DetectionDelay
 from talk.stage.beam.cluster import UP_WITHIN_S, BeamError
 
 NAMES: Final = ("b1", "b2", "b3")
@@ -59,7 +59,7 @@ class Beam:
     """Kills one node and pauses another. `course` reports when their peers detect the failures."""
 
     def __init__(self, tick_s: int | None = None) -> None:
-        self.course = BeamResult("waiting" if is_erlang_installed() else "absent")
+        self.course = BeamStatus("waiting" if is_erlang_installed() else "absent")
         self._tick = () if tick_s is None else ("-kernel", "net_ticktime", str(tick_s))
         self._task: asyncio.Task[None] | None = None
         self._processes: dict[str, Process] = {}
@@ -160,7 +160,7 @@ class Beam:
         def detected() -> bool:
             known = not any(name in self._peers[survivor] for survivor in survivors)
             elapsed_s = round(monotonic() - start, 2)
-            self._report(**{field: DownNotice(name, survivors, elapsed_s, known)})
+            self._report(**{field: DetectionDelay(name, survivors, elapsed_s, known)})
             return known
 
         await _wait_until(detected, within_s, f"the peers of {name} did not remove it")

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.compat.adapters.workers import ignoring_closed_output, print_json
 from cluster.experiments.overlay.simulation import record_broadcast_traces
-from cluster.experiments.pairs.model import PairRecord
+from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.experiments.pairs.model import run_experiment as play
 from cluster.experiments.pairs.overload import measure_queue_series
 from cluster.sim.cluster import NotReachedError
@@ -22,7 +22,7 @@ class PairProgress(msgspec.Struct, frozen=True, omit_defaults=True):
     """A progress message, result or error from an experiment worker."""
 
     said: str = ""
-    played: PairRecord | None = None
+    played: ExperimentRecord | None = None
     trouble: str = ""
 
 

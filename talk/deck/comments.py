@@ -14,7 +14,7 @@ from typing import Any, Final, TypeGuard
 import yaml
 from msgspec import Struct
 
-from talk.deck.grammar.tokens import DeckSource, quote, suggest_keyword
+from talk.deck.grammar.tokens import DeckSource, quote_for_error, suggest_keyword
 from talk.deck.limits import ALIAS_GROWTH_MAX, CONTROL_CHARACTER, DEPTH_MAX, MISTAKES_MAX
 
 COMMANDS: Final = (
@@ -96,14 +96,14 @@ def parse_comment(
     """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
     if not body.startswith("<!--"):
-        raise source.error(line, f"HTML is not supported: {quote(body)}; use Markdown")
+        raise source.error(line, f"HTML is not supported: {quote_for_error(body)}; use Markdown")
     inside, end, after = body[4:].partition("-->")
     if not end:
         raise source.error(line, "this comment is never closed; close it with -->")
     if after.strip():
         raise source.error(
             line + (body[:4] + inside).count("\n"),
-            f"a comment cannot share a line with other text; move {quote(after)} to the next line",
+            f"a comment cannot share a line with other text; move {quote_for_error(after)} to the next line",
         )
     content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
@@ -120,10 +120,12 @@ def parse_front_matter(
     """Parse the settings in a deck's YAML front matter."""
     known = (*FRONT_MATTER_KEYS, *IGNORED_FRONT_MATTER_KEYS)
     settings: list[DeckSetting] = []
-    for key, value, line in _load_entries(source, text, 2, "front matter", top_level=True):
+    for key, value, line in _load_yaml_entries_with_lines(
+        source, text, 2, "front matter", top_level=True
+    ):
         if key not in known:
             hint = _typo_hint(source, key, known)
-            source.warn(line, f"the front matter key {quote(key)} is ignored{hint}")
+            source.warn(line, f"the front matter key {quote_for_error(key)} is ignored{hint}")
         elif key in FRONT_MATTER_KEYS and not (isinstance(value, str) or _is_string_list(value)):
             source.warn(line, f"{key} is ignored, because it is not a single value")
         else:
@@ -131,7 +133,7 @@ def parse_front_matter(
                 settings += _parse_setting(source, key, value, line)
         for option in value if key == "options" and _is_map(value) else ():
             if option not in SUPPORTED_OPTIONS:
-                source.warn(line, f"the option {quote(str(option))} is not supported")
+                source.warn(line, f"the option {quote_for_error(str(option))} is not supported")
     return settings
 
 
@@ -153,7 +155,9 @@ def _parse_command(
         return [DeckCommand("talk", line=line, one_line="\n" not in content), *talk]
     if name not in COMMANDS and name not in IGNORED_COMMANDS:
         hint = _typo_hint(source, name, (*COMMANDS, "talk"))
-        source.warn(line, f"the comment {quote(content)} is not a command and is ignored{hint}")
+        source.warn(
+            line, f"the comment {quote_for_error(content)} is not a command and is ignored{hint}"
+        )
         return []
     if name in IGNORED_COMMANDS:
         return []
@@ -179,27 +183,31 @@ def parse_settings(
     text: str,
     line: int,
     section: str,
-    known: Sequence[str],
+    known_keys: Sequence[str],
     collect_errors: ErrorCollector,
     *,
     top_level: bool = False,
 ) -> list[DeckSetting]:
-    """Parse a YAML mapping into settings, and reject keys that aren't in `known`.
+    """Parse a YAML mapping into settings, and reject keys that aren't in `known_keys`.
 
     By default, the settings are read from under the key that `section` names. If `top_level` is set, they
     are read from the top level.
     """
     settings: list[DeckSetting] = []
-    for key, value, line_number in _load_entries(source, text, line, section, top_level=top_level):
+    for key, value, line_number in _load_yaml_entries_with_lines(
+        source, text, line, section, top_level=top_level
+    ):
         with collect_errors():
-            if key not in known:
-                hint = suggest_keyword(key, known)
-                raise source.error(line_number, f"unknown {section} setting {quote(key)}; {hint}")
+            if key not in known_keys:
+                hint = suggest_keyword(key, known_keys)
+                raise source.error(
+                    line_number, f"unknown {section} setting {quote_for_error(key)}; {hint}"
+                )
             settings += _parse_setting(source, key, value, line_number)
     return settings
 
 
-def _load_entries(
+def _load_yaml_entries_with_lines(
     source: DeckSource, text: str, line: int, section: str, *, top_level: bool
 ) -> list[tuple[str, object, int]]:
     """Return the key, the value and the line number of each entry in a YAML mapping."""
@@ -209,7 +217,7 @@ def _load_entries(
         return []
     if not _is_map(loaded):
         raise source.error(
-            line, f"{section} must contain `key: value` pairs, not {quote(str(loaded))}"
+            line, f"{section} must contain `key: value` pairs, not {quote_for_error(str(loaded))}"
         )
     return [
         (str(key), value, line + _key_line_offset(text, str(key))) for key, value in loaded.items()
@@ -227,7 +235,9 @@ def _parse_setting(
         return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], line_number)]
     if key in IGNORED_FRONT_MATTER_KEYS:
         return []
-    raise source.error(line_number, f"{key} must be a single value, not {quote(str(value))}")
+    raise source.error(
+        line_number, f"{key} must be a single value, not {quote_for_error(str(value))}"
+    )
 
 
 def _key_line_offset(text: str, key: str) -> int:
@@ -296,7 +306,7 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
             line + line_number, f"invalid YAML ({reason}); put text that contains a colon in quotes"
         ) from None
     except (yaml.YAMLError, ValueError, OverflowError):  # `chr` rejects a very large escape.
-        raise source.error(line, f"invalid YAML: {quote(text)}") from None
+        raise source.error(line, f"invalid YAML: {quote_for_error(text)}") from None
 
 
 def _is_map(value: object) -> TypeGuard[Mapping[object, object]]:

@@ -104,11 +104,11 @@ def _dedent(lines: Sequence[str]) -> tuple[str, ...]:
     return tuple(line[margin:].rstrip() for line in lines)
 
 
-def _describe_mismatch(lines: Sequence[str], first_line: str, matches: Sequence[int]) -> str:
-    if matches:
-        line_numbers = ", ".join(str(index + 1) for index in matches[:5])
+def _describe_mismatch(lines: Sequence[str], first_line: str, match_indexes: Sequence[int]) -> str:
+    if match_indexes:
+        line_numbers = ", ".join(str(index + 1) for index in match_indexes[:5])
         return (
-            f"has {len(matches)} lines that begin with “{_truncate(first_line)}” ({line_numbers}); use a "
+            f"has {len(match_indexes)} lines that begin with “{_truncate(first_line)}” ({line_numbers}); use a "
             "longer prefix"
         )
     start = first_line[:QUOTED_CHARS_MAX]

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 
 from markdown_it.tree import SyntaxTreeNode
 
-from talk.deck.grammar.tokens import DeckSource, quote
+from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.limits import replace_control_chars
-from talk.deck.model import Run, Style
+from talk.deck.model import Style, StyledRun
 
 _STYLES: Final[dict[str, Style]] = {
     "strong": "strong",
@@ -54,7 +54,7 @@ class InlineText:
         for child in node.children:
             self._add_node(child, "", "")
         lines = [spans for spans in map(_merge_spans, self._spans) if spans]
-        self.lines: tuple[tuple[Run, ...], ...] = tuple(
+        self.lines: tuple[tuple[StyledRun, ...], ...] = tuple(
             tuple((span.text, span.style) for span in spans) for spans in lines
         )
         self.links = tuple(span.url for spans in lines for span in spans if span.style == "link")
@@ -101,7 +101,9 @@ class InlineText:
         elif not _HTML_TAGS.fullmatch(name):
             self._add_text(" ".join(html.split()), style, url)
         elif not html.startswith("</"):
-            self._source.warn(self._line, f"HTML is not supported; {quote(html)} is ignored")
+            self._source.warn(
+                self._line, f"HTML is not supported; {quote_for_error(html)} is ignored"
+            )
 
 
 def footnote_mark(node: SyntaxTreeNode) -> str:

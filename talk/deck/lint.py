@@ -17,12 +17,18 @@ from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
 from cluster.values.faults import FAULTS
-from talk.deck.code_attributes import split_fence_info
+from talk.deck.code_attributes import split_language_and_attributes
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
-from talk.deck.grammar.conditions import node_number
-from talk.deck.grammar.tokens import DeckSource, quote
+from talk.deck.grammar.conditions import parse_node_number
+from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.inline import RawHtml
-from talk.deck.markdown import CONTROL_LANGUAGES, FILE, first_line_number, parse, parse_content
+from talk.deck.markdown import (
+    CONTROL_LANGUAGES,
+    FILE,
+    first_line_number,
+    parse_content,
+    parse_markdown,
+)
 from talk.deck.model import (
     Act,
     ClusterSpec,
@@ -96,7 +102,9 @@ def lint(deck: Deck) -> list[LintWarning]:
 def _check_empty_slide(slide: Slide) -> Iterator[LintWarning]:
     if not (slide.title or slide.blocks or diagrams_of(slide)):
         yield LintWarning(slide.line, "this slide is empty", "empty")
-    if slide.steps and slide.steps > max((block.last_step for block in slide.blocks), default=0):
+    if slide.steps and slide.steps > max(
+        (block.last_reveal_step for block in slide.blocks), default=0
+    ):
         yield LintWarning(
             slide.line, "the last pause on this slide reveals nothing; remove it", "empty"
         )
@@ -107,7 +115,9 @@ def _check_word_count(slide: Slide) -> Iterator[LintWarning]:
     if all(live.place == "whole" for live in pictures) and not slide.diagrams:
         return
     beside = [
-        block for block in slide.blocks if not (slide.alternates_code and block.kind == "code")
+        block
+        for block in slide.blocks
+        if not (slide.alternates_code_and_diagram and block.kind == "code")
     ]
     count = sum(len(line_text(line).split()) for block in beside for line in block.lines)
     count += sum(len(cell.split()) for block in beside for row in block.rows for cell in row)
@@ -193,7 +203,7 @@ def _check_talk_duration(deck: Deck) -> Iterator[LintWarning]:
         )
 
 
-def _check_standalone_slide(slide: Slide) -> Iterator[LintWarning]:
+def _check_extra_slide_declares_cluster(slide: Slide) -> Iterator[LintWarning]:
     if (slide.question or slide.appendix) and slide.cues and slide.need is None:
         message = (
             "a question or appendix slide must specify its cluster; add a line such as `start "
@@ -243,7 +253,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
             )
         elif claim.when == "within" and not slide.cues:
             message = "this claim has a deadline, but the slide has no cue that could make it true"
-        elif claim.when == "within" and _is_premature_agreement_claim(slide, claim):
+        elif claim.when == "within" and _claims_agreement_before_detection(slide, claim):
             message = (
                 "this claim holds trivially, because the nodes still agree until they "
                 "detect the fault; claim what they detect, or use `at end`"
@@ -253,7 +263,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
         yield LintWarning(claim.line, message, "undecided")
 
 
-def _is_premature_agreement_claim(slide: Slide, claim: DeckClaim) -> bool:
+def _claims_agreement_before_detection(slide: Slide, claim: DeckClaim) -> bool:
     """Return whether a slide's claim that the nodes agree is checked too early to prove anything.
 
     Right after a fault, the nodes still agree simply because none of them has detected the fault
@@ -283,13 +293,13 @@ def _check_trigger_nodes(
     touched = {name for act in actions for arg in act.args for name in arg.split(",")}
     for cue in slide.cues:
         condition = cue.trigger.predicate
-        for name in condition.args if condition and _needs_event_to_hold(condition) else ():
-            if name not in touched and 0 < node_number(name) <= spec.nodes:
+        for name in condition.args if condition and _requires_nonzero_value(condition) else ():
+            if name not in touched and 0 < parse_node_number(name) <= spec.nodes:
                 message = f"this cue waits for a change in {name}, but no action affects that node"
                 yield LintWarning(cue.line, message, "unreachable")
 
 
-def _needs_event_to_hold(condition: Predicate) -> bool:
+def _requires_nonzero_value(condition: Predicate) -> bool:
     """Return whether a condition can only become true after some event has occurred.
 
     This is the case if the condition requires a nonzero value, as `suspecting n4 >= 1` does.
@@ -307,7 +317,7 @@ def _check_code_languages(slide: Slide) -> Iterator[LintWarning]:
             block_types = get_close_matches(block.language, (*CONTROL_LANGUAGES, FILE), n=1)
             similar = block_types or get_close_matches(block.language, _known_languages(), n=1)
             if similar:
-                message = f"unknown language {quote(block.language)}; did you mean {similar[0]}?"
+                message = f"unknown language {quote_for_error(block.language)}; did you mean {similar[0]}?"
                 yield LintWarning(block.line, message, "language")
 
 
@@ -320,7 +330,7 @@ CHECKS: Final = (
     _check_word_count,
     _check_notes,
     _check_slide_planned_time,
-    _check_standalone_slide,
+    _check_extra_slide_declares_cluster,
     _check_cues,
     _check_claims,
     _check_code_languages,
@@ -343,7 +353,7 @@ def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
     """Return warnings about syntax that presenterm rejects or displays differently. The text must
     be a valid deck.
     """
-    source, nodes = DeckSource(path), parse(text).children
+    source, nodes = DeckSource(path), parse_markdown(text).children
     shorthand = any(
         setting.key == "options" and f"{SHORTHAND}=true" in setting.value
         for node in nodes
@@ -353,12 +363,12 @@ def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
     return [
         warning
         for node in nodes
-        for warning in _check_presenterm_syntax(source, node, shorthand=shorthand)
+        for warning in _check_presenterm_syntax(source, node, dashes_end_slide=shorthand)
     ]
 
 
 def _check_presenterm_syntax(
-    source: DeckSource, node: SyntaxTreeNode, *, shorthand: bool
+    source: DeckSource, node: SyntaxTreeNode, *, dashes_end_slide: bool
 ) -> Iterator[LintWarning]:
     line = first_line_number(node)
     match node.type:
@@ -370,11 +380,15 @@ def _check_presenterm_syntax(
                         "presenterm treats this comment as a command; put each key on its own line"
                     )
                     yield LintWarning(item.line, message, "presenterm", source.path)
-        case "hr" if not shorthand:
+        case "hr" if not dashes_end_slide:
             message = f"presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
             yield LintWarning(line, message, "presenterm", source.path)
-        case "fence" if any(word[0] not in "+{" for word in split_fence_info(node.info)[1]):
-            message = f"presenterm might reject {quote(node.info)}; write only the language"
+        case "fence" if any(
+            word[0] not in "+{" for word in split_language_and_attributes(node.info)[1]
+        ):
+            message = (
+                f"presenterm might reject {quote_for_error(node.info)}; write only the language"
+            )
             yield LintWarning(line, message, "presenterm", source.path)
         case _:
             pass

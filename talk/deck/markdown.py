@@ -14,11 +14,11 @@ from mdit_py_plugins.footnote import footnote_plugin
 from mdit_py_plugins.front_matter import front_matter_plugin
 from msgspec.structs import replace
 
-from talk.deck.code_attributes import apply_attributes, split_fence_info
-from talk.deck.grammar.tokens import DeckSource, quote
+from talk.deck.code_attributes import apply_attributes, split_language_and_attributes
+from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
 from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckBudget, DeckLimitError
-from talk.deck.model import Alignment, Block, BlockKind, Run
+from talk.deck.model import Alignment, Block, BlockKind, StyledRun
 
 CONTROL_LANGUAGES: Final = ("live", "cue", "claim")
 """Languages of the fenced blocks that control the talk instead of displaying code."""
@@ -69,7 +69,7 @@ def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> l
             return []
         case _:
             text = node.content or node.type.replace("_", " ")
-            source.warn(line, f"unsupported Markdown is ignored: {quote(text)}")
+            source.warn(line, f"unsupported Markdown is ignored: {quote_for_error(text)}")
             return []
 
 
@@ -80,17 +80,17 @@ def first_line_number(node: SyntaxTreeNode) -> int:
 
 def code_block_language(node: SyntaxTreeNode) -> str:
     """Return the language name of a fenced code block, without the attributes that follow it."""
-    return split_fence_info(node.info)[0]
+    return split_language_and_attributes(node.info)[0]
 
 
-def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
+def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[StyledRun, ...], ...]:
     """Return the lines of a Markdown paragraph or heading. Each line is a sequence of (text, style)
     pairs.
     """
     return InlineText(source, node, first_line_number(node)).lines
 
 
-def plain_text(lines: tuple[tuple[Run, ...], ...]) -> str:
+def plain_text(lines: tuple[tuple[StyledRun, ...], ...]) -> str:
     return " ".join("".join(text for text, _ in runs) for runs in lines)
 
 
@@ -109,7 +109,7 @@ def _parse_html_block(source: DeckSource, html: str, line: int, depth: int) -> l
         content.append(RawHtml(comment + end, line))
         line += comment.count("\n")
     if re.match(r"\s*<(style|script)\b", html, re.IGNORECASE):
-        source.warn(line, f"HTML is not supported; {quote(html.split()[0])} is ignored")
+        source.warn(line, f"HTML is not supported; {quote_for_error(html.split()[0])} is ignored")
     elif html.strip():
         text = _parse_text_node(source, _parse_inline(html, line), "text", depth, line)
         content += [item for item in text if isinstance(item, RawHtml) or item.lines]
@@ -143,7 +143,7 @@ def _as_block_quote(block: Block) -> Block:
     """
     lines = block.lines
     if lines and len(lines[0]) == 1 and (alert := _ALERT.fullmatch(lines[0][0][0])):
-        label: Run = (f"{alert[1].capitalize()}:", "strong")
+        label: StyledRun = (f"{alert[1].capitalize()}:", "strong")
         lines = ((label,), *lines[1:])
     return Block("quote", lines, rows=block.rows, line=block.line, links=block.links)
 
@@ -152,7 +152,7 @@ def _parse_footnotes(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
     inner = [item for child in node.children for item in parse_content(source, child)]
     blocks = [item for item in inner if isinstance(item, Block)]
     first, *rest = [runs for block in blocks for runs in block.lines] or [()]
-    mark: tuple[Run, ...] = ((footnote_mark(node), "note"), (" ", ""))
+    mark: tuple[StyledRun, ...] = ((footnote_mark(node), "note"), (" ", ""))
     links = tuple(url for block in blocks if block.lines for url in block.links)
     footnote = Block(
         "text", ((*mark, *first), *rest), line=first_line_number(node), links=links, footnote=True
@@ -176,9 +176,9 @@ def _parse_table(source: DeckSource, node: SyntaxTreeNode) -> Block:
     )
 
 
-def join_lines(lines: tuple[tuple[Run, ...], ...]) -> tuple[Run, ...]:
+def join_lines(lines: tuple[tuple[StyledRun, ...], ...]) -> tuple[StyledRun, ...]:
     """Join lines of styled text into one line, with a space between them."""
-    space: Run = (" ", "")
+    space: StyledRun = (" ", "")
     return tuple(run for runs in lines for run in (space, *runs))[1:]
 
 
@@ -191,7 +191,7 @@ def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> B
         )
     text = node.content.expandtabs(4).rstrip("\n")
     rows = (row.rstrip() for row in text.split("\n"))
-    lines: tuple[tuple[Run, ...], ...] = tuple(((row, "code"),) for row in rows)
+    lines: tuple[tuple[StyledRun, ...], ...] = tuple(((row, "code"),) for row in rows)
     block = Block("code", lines, depth=depth, language=block_language, line=first_line_number(node))
     return apply_attributes(source, block, node.info if node.type == "fence" else "")
 
@@ -237,7 +237,7 @@ def _check_nesting(tokens: list[Token], line: int = 1) -> None:
             _check_nesting(token.children, token.map[0] + 1 if token.map else line)
 
 
-def parse(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNode:
+def parse_markdown(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNode:
     """Parse one file of a deck. Raises `DeckLimitError`."""
     used = budget or DeckBudget()
     used.count_usage("characters", len(text))

@@ -21,7 +21,7 @@ ALL: Final = -1.0
 
 Style = Literal["", "strong", "em", "code", "link", "strike", "image", "note"]
 """The style of a span of text. `image` is an image's alt text, and `note` is a footnote mark."""
-Run = tuple[str, Style]
+StyledRun = tuple[str, Style]
 """A span of text within a line, and its style."""
 BlockKind = Literal["text", "item", "number", "quote", "code", "table", "heading"]
 Alignment = Literal["", "left", "center", "right"]
@@ -31,7 +31,7 @@ class Block(Struct, frozen=True):
     """A unit of slide content that is revealed at once, such as a paragraph, list item or table."""
 
     kind: BlockKind
-    lines: tuple[tuple[Run, ...], ...]
+    lines: tuple[tuple[StyledRun, ...], ...]
     """The source lines. Paragraphs are wrapped when they are drawn. Tables don't use this field."""
     step: int = 0
     """Number of pauses before the block is revealed."""
@@ -56,7 +56,7 @@ class Block(Struct, frozen=True):
     """Whether a code block is displayed with line numbers."""
     links: tuple[str, ...] = ()
     """The URL of each run with the style `link`, in reading order."""
-    cells: tuple[tuple[tuple[Run, ...], ...], ...] = ()
+    cells: tuple[tuple[tuple[StyledRun, ...], ...], ...] = ()
     """The same table cells as in `rows`, with their styles."""
     aligns: tuple[Alignment, ...] = ()
     """The alignment of each table column, or an empty string if the deck doesn't specify it."""
@@ -64,24 +64,24 @@ class Block(Struct, frozen=True):
     """Whether the block is a footnote. Footnotes are the last blocks of a slide."""
 
     @property
-    def last_step(self) -> int:
+    def last_reveal_step(self) -> int:
         """The last step at which the block's appearance changes."""
         return self.step + max(0, len(self.highlights) - 1)
 
-    def highlighted_lines(self, step: int) -> frozenset[int] | None:
+    def highlighted_lines(self, reveal_step: int) -> frozenset[int] | None:
         """Return the line numbers that are highlighted at the given step.
 
         Return None if all lines are displayed normally.
         """
         if not self.highlights:
             return None
-        index = max(0, min(step, self.last_step) - self.step)
+        index = max(0, min(reveal_step, self.last_reveal_step) - self.step)
         return frozenset(self.highlights[index]) or None
 
 
 # --- live diagrams ---------------------------------------------------------------------------------
 
-Place = Literal["right", "below", "whole"]
+DiagramPosition = Literal["right", "below", "whole"]
 
 
 class Diagram(Struct, frozen=True):
@@ -92,7 +92,7 @@ class Diagram(Struct, frozen=True):
     subject: str = ""
     """The diagram's argument, if it takes one, such as an experiment name, a room or a key."""
     options: dict[str, str] = {}
-    place: Place = "right"
+    place: DiagramPosition = "right"
     line: int = 0
 
 
@@ -117,7 +117,7 @@ class Predicate(Struct, frozen=True):
     """Whether the condition applies to the BEAM nodes instead of the masterless cluster."""
 
 
-When = Literal["always", "within", "at"]
+ClaimTimingRule = Literal["always", "within", "at"]
 
 
 class DeckClaim(Struct, frozen=True):
@@ -139,7 +139,7 @@ class DeckClaim(Struct, frozen=True):
     predicate: Predicate | None
     """The condition, or None if this entry stands for all claims of the experiment named by `pair`.
     """
-    when: When = "always"
+    when: ClaimTimingRule = "always"
     alias: str = ""
     within_us: int = 0
     pair: str = ""
@@ -311,7 +311,7 @@ class Slide(Struct, frozen=True):
         return [step for cue in self.cues for step in cue.steps if isinstance(step, step_type)]
 
     @property
-    def alternates_code(self) -> bool:
+    def alternates_code_and_diagram(self) -> bool:
         """Whether the slide alternates between its code and its diagrams when there isn't room for
         both.
 
@@ -345,7 +345,7 @@ def diagrams_of(slide: Slide) -> tuple[Diagram, ...]:
     return (*slide.diagrams, *(live for live in cue_diagrams if live is not None))
 
 
-def line_text(line: tuple[Run, ...]) -> str:
+def line_text(line: tuple[StyledRun, ...]) -> str:
     """Return the text of a line without its styles."""
     return "".join(text for text, _ in line)
 

@@ -32,7 +32,7 @@ from talk.deck.comments import (
 from talk.deck.excerpts import ExcerptError, extract_block, extract_lines, join_excerpts
 from talk.deck.grammar.conditions import Measures
 from talk.deck.grammar.cue_block import BlockContext
-from talk.deck.grammar.tokens import US, DeckSource, quote
+from talk.deck.grammar.tokens import US, DeckSource, quote_for_error
 from talk.deck.inline import RawHtml
 from talk.deck.limits import DeckBudget, DeckLimitError, replace_control_chars
 from talk.deck.markdown import (
@@ -40,8 +40,8 @@ from talk.deck.markdown import (
     FILE,
     code_block_language,
     first_line_number,
-    parse,
     parse_content,
+    parse_markdown,
     plain_text,
     styled_lines,
 )
@@ -49,14 +49,14 @@ from talk.deck.model import (
     Block,
     Deck,
     DeckError,
-    Run,
     Say,
     Slide,
+    StyledRun,
     diagrams_of,
     is_in_main_sequence,
 )
 from talk.deck.slide_draft import DeckParseState, SlideDraft
-from talk.deck.vocabulary import Verb
+from talk.deck.vocabulary import ActionSyntax
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
 CHARS_MAX: Final = 250_000
@@ -72,7 +72,7 @@ _SOURCE_CHARS_MIN: Final = 16_000
 """
 _FRAME_CHARS: Final = 1_000
 """The layout cost of an empty slide."""
-Load = Callable[[str], str]
+FileLoader = Callable[[str], str]
 """A function that returns the text of an included file, or raises `OSError` or `UnicodeError`."""
 
 
@@ -82,8 +82,8 @@ def read_deck(
     *,
     measures: Measures | None = None,
     experiment_names: frozenset[str] | None = None,
-    load: Load | None = None,
-    extra_verbs: Mapping[str, Verb] | None = None,
+    load: FileLoader | None = None,
+    extra_verbs: Mapping[str, ActionSyntax] | None = None,
 ) -> Deck:
     """Parse the text of a deck. Raise `DeckError` if the input is invalid.
 
@@ -94,7 +94,7 @@ def read_deck(
     context = BlockContext(
         DeckSource(path), measures, experiment_names, extra_verbs=extra_verbs or {}
     )
-    reader = _Reader(context, load)
+    reader = _DeckParser(context, load)
     reader.read(text, path)
     return reader.build_deck(path)
 
@@ -121,7 +121,7 @@ def find_deck_errors(
     The list contains all errors that a single pass can find, sorted by file and line.
     """
     errors: list[DeckError] = []
-    reader = _Reader(
+    reader = _DeckParser(
         BlockContext(DeckSource(path), measures, experiment_names, errors), read_deck_text
     )
     try:
@@ -160,10 +160,10 @@ def _describe_read_error(error: Exception) -> str:
     return "this file is not valid UTF-8 text"
 
 
-class _Reader:
+class _DeckParser:
     """Reads one deck and the files that it includes."""
 
-    def __init__(self, context: BlockContext, load: Load | None) -> None:
+    def __init__(self, context: BlockContext, load: FileLoader | None) -> None:
         self._context = context
         self._load = load
         self._settings: dict[str, DeckSetting] = {}
@@ -196,7 +196,7 @@ class _Reader:
             name = f"U+{ord(control[0]):04X}"
             raise source.error(line, f"this line contains a control character ({name}); remove it")
         self._include_stack.append(os.path.normpath(path))
-        for node in parse(text, self._budget).children:
+        for node in parse_markdown(text, self._budget).children:
             with self._context.collect_errors():
                 self._parse_node(node)
         self._include_stack.pop()
@@ -206,7 +206,7 @@ class _Reader:
         path = os.path.normpath(os.path.join(os.path.dirname(outer.source.path), include_path))
         self._included += 1
         if path in self._include_stack:
-            raise outer.source.error(line, f"{quote(include_path)} includes itself")
+            raise outer.source.error(line, f"{quote_for_error(include_path)} includes itself")
         if self._included > INCLUDES_MAX:
             raise outer.source.error(line, f"a deck can include at most {INCLUDES_MAX} files")
         text = self._load_include(path, include_path, line)
@@ -215,8 +215,8 @@ class _Reader:
         self._read_file(text, path)
         self._context = self._draft.context = outer
 
-    def _load_include(self, path: str, value: str, line: int) -> str:
-        """Return the text of an included file. `value` is its path as written in the deck."""
+    def _load_include(self, path: str, written_path: str, line: int) -> str:
+        """Return the text of an included file. `written_path` is its path as written in the deck."""
         source = self._context.source
         if self._load is None:
             raise source.error(
@@ -226,7 +226,9 @@ class _Reader:
         try:
             return self._load(path)
         except (OSError, UnicodeError, ValueError) as error:
-            raise source.error(line, f"{quote(value)}: {_describe_read_error(error)}") from None
+            raise source.error(
+                line, f"{quote_for_error(written_path)}: {_describe_read_error(error)}"
+            ) from None
 
     # --- Markdown nodes ----------------------------------------------------------------------------
 
@@ -236,7 +238,7 @@ class _Reader:
         if is_file_block or node.type == "front_matter":
             self._count_yaml_toward_limit(node.content, line)
         if node.type not in ("front_matter", "hr"):
-            self._draft.begin(line)
+            self._draft.mark_started(line)
         match node.type:
             case "front_matter":
                 self._parse_front_matter(node, line)
@@ -267,7 +269,7 @@ class _Reader:
         for _, group in groupby(content, type):
             items = list(group)
             if blocks := [item for item in items if isinstance(item, Block)]:
-                self._draft.begin(blocks[0].line)
+                self._draft.mark_started(blocks[0].line)
                 self._draft.add_blocks(blocks, blocks[0].line)
             for item in items:
                 if isinstance(item, RawHtml):
@@ -315,7 +317,7 @@ class _Reader:
         options = self._front["options"].value if "options" in self._front else ()
         if "implicit_slide_ends=true" in options and not self._draft.accepts_title:
             self._end_slide(line)
-            self._draft.begin(line)
+            self._draft.mark_started(line)
         try:
             self._draft.add_title(text, line, underline)
         except DeckError as error:
@@ -323,7 +325,7 @@ class _Reader:
             with self._context.collect_errors():
                 raise error
             self._end_slide(line)
-            self._draft.begin(line)
+            self._draft.mark_started(line)
             self._draft.add_title(text, line, underline)
 
     def _parse_front_matter(self, node: SyntaxTreeNode, line: int) -> None:
@@ -345,7 +347,7 @@ class _Reader:
         lines = [(line + 1 + n, text) for n, text in enumerate(node.content.split("\n"))]
         match name:
             case "live":
-                self._draft.add_live_block(lines, line)
+                self._draft.add_diagram_block(lines, line)
             case "cue":
                 self._draft.add_cue(lines, line)
             case _:
@@ -429,7 +431,7 @@ class _Reader:
         setting = self._settings.get("code_url")
         main = [index for index, slide in enumerate(slides) if is_in_main_sequence(slide)]
         if setting is not None and (url := setting.text.strip()):
-            runs: tuple[Run, ...] = (("Code: ", ""), (url, "link"))
+            runs: tuple[StyledRun, ...] = (("Code: ", ""), (url, "link"))
             for index in {*main[:1], *main[-1:]}:
                 slide = slides[index]
                 block = Block("text", (runs,), line=slide.line, links=(url,))
@@ -441,17 +443,19 @@ class _Reader:
             return 0.0
         return self._context.source.parse_duration_us(setting.text, setting.line, key) / US["s"]
 
-    def _build_title_slide(self, front: Mapping[str, str]) -> Slide:
+    def _build_title_slide(self, front_matter: Mapping[str, str]) -> Slide:
         below = (
-            front.get("author", ""),
-            front.get("authors", ""),
-            ", ".join(front[key] for key in ("event", "location", "date") if front.get(key)),
+            front_matter.get("author", ""),
+            front_matter.get("authors", ""),
+            ", ".join(
+                front_matter[key] for key in ("event", "location", "date") if front_matter.get(key)
+            ),
         )
         words = tuple(Block("text", (((text, ""),),), line=1) for text in below if text)
         return Slide(
             1,
-            front.get("title", ""),
-            front.get("sub_title", ""),
+            front_matter.get("title", ""),
+            front_matter.get("sub_title", ""),
             words,
             centred=True,
             seconds=self._setting_in_seconds("intro"),

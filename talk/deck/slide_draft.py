@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from talk.deck.comments import DeckCommand, DeckSetting
 from talk.deck.grammar.claim_block import parse_claim
-from talk.deck.grammar.conditions import node_number, parse_room_number
+from talk.deck.grammar.conditions import parse_node_number, parse_room_number
 from talk.deck.grammar.cue_block import END, NODES_MAX, ROOMS_MAX, BlockContext, parse_cue
-from talk.deck.grammar.live_block import parse_live
-from talk.deck.grammar.tokens import US, DeckSource, quote, suggest_keyword
+from talk.deck.grammar.live_block import parse_diagram
+from talk.deck.grammar.tokens import US, DeckSource, quote_for_error, suggest_keyword
 from talk.deck.model import (
     Act,
     Block,
@@ -36,7 +36,7 @@ UNKNOWN: Final = ClusterSpec(nodes=NODES_MAX, rooms=ROOMS_MAX)
 """Placeholder for a cluster requirement that couldn't be parsed. It uses the maximum sizes to avoid
 follow-on errors about unknown nodes and rooms.
 """
-Lines = list[tuple[int, str]]
+NumberedLines = list[tuple[int, str]]
 """The lines of a block, as (line number, text) pairs."""
 
 
@@ -90,13 +90,13 @@ class SlideDraft:
         return self.context.source
 
     @property
-    def _start_source(self) -> DeckSource:
+    def _source_of_first_line(self) -> DeckSource:
         """The file in which the slide starts. After an include, the parser might be reading a
         different file.
         """
         return DeckSource(self.path)
 
-    def begin(self, line: int) -> None:
+    def mark_started(self, line: int) -> None:
         """Mark the slide as started. The parser calls this for all content, including commands."""
         if not self.begun:
             self.begun, self.line, self.path = True, line, self._source.path
@@ -120,12 +120,14 @@ class SlideDraft:
         if underline == "-":
             advice += ", or leave an empty line above the ---"
         if self._lives or self._cues or self._claims:
-            raise self._source.error(line, f"{quote(text)} would be a second title; {advice}")
+            raise self._source.error(
+                line, f"{quote_for_error(text)} would be a second title; {advice}"
+            )
         if not self._titles and underline == "=":
             self._titles.append(text)
             return
         self._source.warn(
-            line, f"{quote(text)} is shown as a heading; to make it a title, {advice}"
+            line, f"{quote_for_error(text)} is shown as a heading; to make it a title, {advice}"
         )
         self.add_blocks([Block("heading", (((text, ""),),), line=line)], line)
 
@@ -152,7 +154,7 @@ class SlideDraft:
             if items and block.kind in ("item", "number"):
                 self._step += 1
             self._blocks.append(replace(block, step=self._step, column=column))
-            self._step = self._blocks[-1].last_step
+            self._step = self._blocks[-1].last_reveal_step
         self._pause_pending = items
 
     def apply_command(self, item: DeckCommand) -> None:
@@ -201,14 +203,18 @@ class SlideDraft:
         numbers = [str(number) for number in range(len(self._columns))]
         if value not in numbers:
             choices = " or ".join(numbers[:10])
-            raise self._source.error(line, f"column must be {choices}, not {quote(value)}")
+            raise self._source.error(
+                line, f"column must be {choices}, not {quote_for_error(value)}"
+            )
         if self._column == int(value) + 1:
             raise self._source.error(line, "this column is already selected")
         self._column = int(value) + 1
 
     def _parse_boolean(self, text: str, line: int, label: str) -> bool:
         if text.lower() not in (*TRUE, *FALSE):
-            raise self._source.error(line, f"{label} must be true or false, not {quote(text)}")
+            raise self._source.error(
+                line, f"{label} must be true or false, not {quote_for_error(text)}"
+            )
         return text.lower() in TRUE
 
     def add_setting(self, item: DeckSetting) -> None:
@@ -219,7 +225,7 @@ class SlideDraft:
 
     # --- live, cue and claim blocks ----------------------------------------------------------------
 
-    def add_live_block(self, lines: Lines, line: int) -> None:
+    def add_diagram_block(self, lines: NumberedLines, line: int) -> None:
         self._record_content_location(line)
         source = self._source
         entries = [
@@ -234,9 +240,9 @@ class SlideDraft:
                 entries[1][0],
                 "a live block can contain only one diagram; open another ```live block",
             )
-        self._lives.append(parse_live(source, entries[0][1], entries[0][0], self.context.pairs))
+        self._lives.append(parse_diagram(source, entries[0][1], entries[0][0], self.context.pairs))
 
-    def add_cue(self, lines: Lines, line: int) -> None:
+    def add_cue(self, lines: NumberedLines, line: int) -> None:
         self._record_content_location(line)
         errors_before = self.context.error_count
         try:
@@ -256,11 +262,11 @@ class SlideDraft:
             return
         if any(other.alias == parsed.cue.alias for other in self._cues if other.alias):
             raise self._source.error(
-                line, f"two cues are named {quote(parsed.cue.alias)}; rename one of them"
+                line, f"two cues are named {quote_for_error(parsed.cue.alias)}; rename one of them"
             )
         self._cues.append(parsed.cue)
 
-    def add_claims(self, lines: Lines, line: int) -> None:
+    def add_claims(self, lines: NumberedLines, line: int) -> None:
         self._record_content_location(line)
         errors_before, claims = self.context.error_count, list[DeckClaim]()
         for line_number, text in lines:
@@ -301,7 +307,8 @@ class SlideDraft:
             appendix is not None
             and self._parse_boolean(str(appendix.value), appendix.line, "appendix"),
             "jump_to_middle" in self._flags,
-            self._start_source.parse_duration_us(str(plan.value), plan.line, "plan") / US["s"]
+            self._source_of_first_line.parse_duration_us(str(plan.value), plan.line, "plan")
+            / US["s"]
             if plan
             else 0.0,
             "skip_slide" in self._flags,
@@ -330,8 +337,9 @@ class SlideDraft:
             return 0
         text = str(setting.value)
         if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= maximum):
-            raise self._start_source.error(
-                setting.line, f"{key} must be a number from 1 to {maximum}, not {quote(text)}"
+            raise self._source_of_first_line.error(
+                setting.line,
+                f"{key} must be a number from 1 to {maximum}, not {quote_for_error(text)}",
             )
         return int(text)
 
@@ -341,9 +349,9 @@ class SlideDraft:
             if claim.alias and claim.alias != END and claim.alias not in known:
                 hint = suggest_keyword(claim.alias, (*known, END))
                 with self.context.collect_errors():
-                    raise self._start_source.error(
+                    raise self._source_of_first_line.error(
                         claim.line,
-                        f"this slide has no cue named {quote(claim.alias)}; {hint}",
+                        f"this slide has no cue named {quote_for_error(claim.alias)}; {hint}",
                     )
 
     def _check_node_and_room_names(self, state: DeckParseState) -> None:
@@ -368,12 +376,12 @@ class SlideDraft:
             references += [(name, line) for name in condition.args if not condition.beam]
         for name, line in dict.fromkeys(references):
             with self.context.collect_errors():
-                if node_number(name) > nodes:
-                    raise self._start_source.error(
+                if parse_node_number(name) > nodes:
+                    raise self._source_of_first_line.error(
                         line, f"unknown node {name}; this slide has n1 to n{nodes}"
                     )
                 if name not in state.filled and parse_room_number(name) > state.need.rooms:
-                    raise self._start_source.error(
+                    raise self._source_of_first_line.error(
                         line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )
 

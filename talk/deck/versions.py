@@ -24,7 +24,7 @@ def matching_slide_index(old: Deck, slide_index: int, new: Deck) -> int:
     return min(new_start + slide_index - start, max(new_start, new_end - 1), len(after) - 1)
 
 
-def has_same_live_content(old: Slide, new: Slide) -> bool:
+def has_same_demo(old: Slide, new: Slide) -> bool:
     """Return whether two slides have the same diagrams, cues, claims and cluster requirement."""
     first, second = (
         _without_line_numbers((slide.diagrams, slide.cues, slide.claims, slide.need))

@@ -13,12 +13,12 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName
 from cluster.values.faults import FaultArguments, supported_faults
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 from cluster.values.steps import STEP_SYNTAX
-from talk.deck.model import Place
+from talk.deck.model import DiagramPosition
 
 
-class Verb(Struct, frozen=True):
+class ActionSyntax(Struct, frozen=True):
     """The definition of an action that a cue can perform."""
 
     name: str
@@ -30,14 +30,14 @@ class Verb(Struct, frozen=True):
     """The description for help text."""
 
 
-class PictureKind(Struct, frozen=True):
+class DiagramKind(Struct, frozen=True):
     """The definition of a live diagram: its name, argument synopsis, default position and
     description.
     """
 
     name: str
     synopsis: str
-    place: Place
+    place: DiagramPosition
     description: str
 
 
@@ -73,34 +73,44 @@ and its players, whose answers `audit` reads back. `split` drops packets silentl
 BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
 """The actions that make a slide use the five nodes of the final design."""
 BEAM_PICTURES: Final = ("rooms", "matrix", "phone")
-VERBS: Final[dict[str, Verb]] = {
+VERBS: Final[dict[str, ActionSyntax]] = {
     verb.name: verb
     for verb in (
         *(
-            Verb(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help)
+            ActionSyntax(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help)
             for f in supported_faults("deck")
         ),
-        Verb("put", "COUNT", 1, 1, "write COUNT quiz answers and record which were acknowledged"),
-        Verb("audit", "", 0, 0, "read every acknowledged answer back"),
-        Verb("fill", "ROOM KEEP", 2, 2, "open another room and submit answers from 20 players"),
-        Verb("count", "ROOM", 1, 1, "count the answers that remain in a room opened by fill"),
-        Verb("crash", "ROOM", 1, 1, "crash a room's process"),
-        Verb("deliver", "FROM TO KIND", 0, 5, "deliver a held message (simulator only)"),
-        Verb("drop", "FROM TO KIND", 3, 5, "drop a held message, or the next one (simulator only)"),
-        Verb("hold", "FROM TO KIND", 3, 5, "hold the next such message (simulator only)"),
-        Verb("undo", "", 0, 0, "undo all faults that were injected into the cluster"),
-        Verb("play", "PAIR", 1, 1, "run both variants of a do/don't experiment in simulation"),
-        Verb(BEAM, "ACT [OF]", 1, 2, f"act on the real BEAM nodes: {', '.join(BEAM_ACTS)}"),
+        ActionSyntax(
+            "put", "COUNT", 1, 1, "write COUNT quiz answers and record which were acknowledged"
+        ),
+        ActionSyntax("audit", "", 0, 0, "read every acknowledged answer back"),
+        ActionSyntax(
+            "fill", "ROOM KEEP", 2, 2, "open another room and submit answers from 20 players"
+        ),
+        ActionSyntax(
+            "count", "ROOM", 1, 1, "count the answers that remain in a room opened by fill"
+        ),
+        ActionSyntax("crash", "ROOM", 1, 1, "crash a room's process"),
+        ActionSyntax("deliver", "FROM TO KIND", 0, 5, "deliver a held message (simulator only)"),
+        ActionSyntax(
+            "drop", "FROM TO KIND", 3, 5, "drop a held message, or the next one (simulator only)"
+        ),
+        ActionSyntax("hold", "FROM TO KIND", 3, 5, "hold the next such message (simulator only)"),
+        ActionSyntax("undo", "", 0, 0, "undo all faults that were injected into the cluster"),
+        ActionSyntax(
+            "play", "PAIR", 1, 1, "run both variants of a do/don't experiment in simulation"
+        ),
+        ActionSyntax(BEAM, "ACT [OF]", 1, 2, f"act on the real BEAM nodes: {', '.join(BEAM_ACTS)}"),
     )
 }
-STEP_VERBS: Final[dict[str, Verb]] = {
-    name: Verb(name, STEP_SYNTAX[name][0], 0, 2, STEP_SYNTAX[name][1])
+STEP_VERBS: Final[dict[str, ActionSyntax]] = {
+    name: ActionSyntax(name, STEP_SYNTAX[name][0], 0, 2, STEP_SYNTAX[name][1])
     for name in ("step", "fire", "probe", "run")
 }
 """The actions of step mode. They aren't in `VERBS`, because a talk's clock must keep running."""
-PLACES: Final[tuple[Place, ...]] = get_args(Place)
+PLACES: Final[tuple[DiagramPosition, ...]] = get_args(DiagramPosition)
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
-KEEPS: Final[dict[str, Keep]] = {keep: keep for keep in get_args(Keep)}
+KEEPS: Final[dict[str, Durability]] = {keep: keep for keep in get_args(Durability)}
 """The `keep` modes, which determine whether a room's state survives a process crash or a node
 failure.
 """
@@ -127,58 +137,58 @@ COMPANIONS: Final = ("answers", "stages", "kills", "sequence")
 """The values of the `with` option, which adds a second diagram to a diagram of the cluster."""
 BAR_OPTIONS: Final = ("source", "best")
 """The options of the `bars` diagram that are not bars."""
-LIVES: Final[dict[str, PictureKind]] = {
+LIVES: Final[dict[str, DiagramKind]] = {
     diagram.name: diagram
     for diagram in (
-        PictureKind("ring", "", "right", "another name for cluster"),
-        PictureKind("matrix", "", "right", "each node's view of every other node"),
-        PictureKind(
+        DiagramKind("ring", "", "right", "another name for cluster"),
+        DiagramKind("matrix", "", "right", "each node's view of every other node"),
+        DiagramKind(
             "nodes", "", "right", "one row per node, with its state, requests, partitions and hints"
         ),
-        PictureKind("home", "", "whole", "the dashboard's home screen"),
-        PictureKind("recovery", "", "below", "the stages of the latest incident"),
-        PictureKind("flow", "", "below", "messages over time, with one lane per node"),
-        PictureKind("rooms", "", "below", "the node on which each room runs"),
-        PictureKind("events", "", "below", "the event log, newest last"),
-        PictureKind("plots", "", "below", "latency, throughput, convergence over time"),
-        PictureKind("pair", "NAME", "below", "the progress and results of a do/don't experiment"),
-        PictureKind(
+        DiagramKind("home", "", "whole", "the dashboard's home screen"),
+        DiagramKind("recovery", "", "below", "the stages of the latest incident"),
+        DiagramKind("flow", "", "below", "messages over time, with one lane per node"),
+        DiagramKind("rooms", "", "below", "the node on which each room runs"),
+        DiagramKind("events", "", "below", "the event log, newest last"),
+        DiagramKind("plots", "", "below", "latency, throughput, convergence over time"),
+        DiagramKind("pair", "NAME", "below", "the progress and results of a do/don't experiment"),
+        DiagramKind(
             "overlay",
             "[WAVE]",
             "right",
             "a thousand simulated nodes: flood, calm, disaster, after, or all in turn; mesh",
         ),
-        PictureKind(
+        DiagramKind(
             BEAM,
             "[PICTURE]",
             "below",
             "how long real BEAM nodes list an unresponsive node; or their "
             f"{', their '.join(BEAM_PICTURES)}",
         ),
-        PictureKind(
+        DiagramKind(
             "phone",
             "[audit]",
             "right",
             "a player's phone with its acknowledgement; audit adds the lost answers",
         ),
-        PictureKind(
+        DiagramKind(
             "quiz", "", "below", "three implementations of a quiz room under the same load"
         ),
-        PictureKind(
+        DiagramKind(
             "queues", "", "below", "queue lengths at each stage of a demand-driven pipeline"
         ),
-        PictureKind("cluster", "", "right", "the nodes, and the ring's partitions by health"),
-        PictureKind("sequence", "", "below", "a sequence diagram of one write, in slow motion"),
-        PictureKind("stages", "", "below", "the recovery stages of the latest incident"),
-        PictureKind("answers", "", "below", "acknowledged, refused and lost answers, and outages"),
-        PictureKind("agenda", "", "below", "the parts of the talk, with the current part marked"),
-        PictureKind(
+        DiagramKind("cluster", "", "right", "the nodes, and the ring's partitions by health"),
+        DiagramKind("sequence", "", "below", "a sequence diagram of one write, in slow motion"),
+        DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
+        DiagramKind("answers", "", "below", "acknowledged, refused and lost answers, and outages"),
+        DiagramKind("agenda", "", "below", "the parts of the talk, with the current part marked"),
+        DiagramKind(
             "architecture",
             "[STOP]",
             "below",
             f"a schematic diagram: {', '.join(STOPS)}; down=n1 marks a node as dead",
         ),
-        PictureKind(
+        DiagramKind(
             "bars",
             "",
             "below",
@@ -275,8 +285,10 @@ class MeasureHelp(Protocol):
     def says(self) -> str: ...
 
 
-def keyword_reference(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> list[str]:
-    """Return the lines of the keyword reference. `pairs` maps each experiment's name to its
+def keyword_reference_lines(
+    measures: Mapping[str, MeasureHelp], experiments: Mapping[str, str]
+) -> list[str]:
+    """Return the lines of the keyword reference. `experiments` maps each experiment's name to its
     description.
     """
     diagram_rows = (
@@ -308,14 +320,14 @@ def keyword_reference(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, s
         *_format_table(
             "measures", measure_rows, "PREDICATE is MEASURE > | >= | < | <= | = NUMBER or `all`"
         ),
-        *_format_table("pairs", pairs.items()),
+        *_format_table("pairs", experiments.items()),
         *_format_table("comments, as in presenterm", COMMENTS),
         *_format_table("talk: settings, in a comment of several lines", SETTINGS)[:-1],
     ]
 
 
-def _format_table(title: str, rows: Iterable[Row], form: str = "") -> list[str]:
+def _format_table(title: str, rows: Iterable[Row], syntax: str = "") -> list[str]:
     listed = list(rows)
     width = max((len(left) for left, _ in listed), default=0)
     lines = [f"  {left:<{width}}  {right}".rstrip() for left, right in listed]
-    return [title, *([f"  {form}", ""] if form else []), *lines, ""]
+    return [title, *([f"  {syntax}", ""] if syntax else []), *lines, ""]

@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final
 
 from talk.deck.markdown import join_lines
-from talk.deck.model import Block, Run, Slide, Style, line_text
+from talk.deck.model import Block, Slide, Style, StyledRun, line_text
 from talk.pictures.code import highlight_syntax
 from tui.draw.themes import SYNTAX
 
@@ -74,7 +74,7 @@ def _columns_html(blocks: Sequence[Block], slide_number: int) -> str:
     left, right = columns
     if (
         len(left) == len(right) > 1
-        and all(_advice_class(_first_line(column)) for column in columns)
+        and all(_do_or_dont_css_class(_first_line(column)) for column in columns)
         and all(block.kind in ("text", "item", "heading") for block in blocks)
     ):
         pairs = list(zip(left, right, strict=True))
@@ -82,7 +82,7 @@ def _columns_html(blocks: Sequence[Block], slide_number: int) -> str:
         links = tuple(url for pair in pairs for block in pair for url in block.links)
         return _table_html(Block("table", (), cells=cells, links=links), slide_number)
     parts = (
-        f"<div{_advice_class(_first_line(column))}>{_blocks_html(column, slide_number)}</div>"
+        f"<div{_do_or_dont_css_class(_first_line(column))}>{_blocks_html(column, slide_number)}</div>"
         for column in columns
     )
     return f'<div class="columns">{"".join(parts)}</div>\n'
@@ -92,7 +92,7 @@ def _first_line(blocks: Iterable[Block]) -> str:
     return next((line_text(line) for block in blocks for line in block.lines), "")
 
 
-def _advice_class(text: str) -> str:
+def _do_or_dont_css_class(text: str) -> str:
     """Return the HTML class attribute for text that starts with "Do" or "Don't".
 
     Return an empty string for any other text.
@@ -141,7 +141,7 @@ def _paragraph_html(block: Block, slide_number: int) -> str:
     return _runs_html(join_lines(block.lines), iter(block.links), slide_number)
 
 
-def _runs_html(runs: Iterable[Run], links: Iterator[str], slide_number: int) -> str:
+def _runs_html(runs: Iterable[StyledRun], links: Iterator[str], slide_number: int) -> str:
     """Convert styled text to HTML. Each run with the style `link` consumes one URL from `links`."""
     parts: list[str] = []
     for text, style in runs:
@@ -171,18 +171,18 @@ def _linkify_urls(text: str) -> str:
 
 
 def _table_html(block: Block, slide_number: int) -> str:
-    plain: tuple[tuple[tuple[Run, ...], ...], ...] = tuple(
+    plain: tuple[tuple[tuple[StyledRun, ...], ...], ...] = tuple(
         tuple(((text, ""),) for text in row) for row in block.rows
     )
     links = iter(block.links)
 
-    def row_html(row: Sequence[tuple[Run, ...]], tag: str) -> str:
+    def row_html(row: Sequence[tuple[StyledRun, ...]], tag: str) -> str:
         cells: list[str] = []
         for index, cell in enumerate(row):
             align = block.aligns[index] if index < len(block.aligns) else ""
             attributes = f' style="text-align:{align}"' if align else ""
             if tag == "th":
-                attributes += f' scope="col"{_advice_class(line_text(cell))}'
+                attributes += f' scope="col"{_do_or_dont_css_class(line_text(cell))}'
             cells.append(f"<{tag}{attributes}>{_runs_html(cell, links, slide_number)}</{tag}>")
         return f"<tr>{''.join(cells)}</tr>"
 
@@ -213,8 +213,8 @@ def _code_html(block: Block) -> str:
     return f"<pre{css_class}><code>{''.join(lines)}</code></pre>\n"
 
 
-def _token_html(text: str, role: str) -> str:
-    token = role.removeprefix(SYNTAX)
-    if not role.startswith(SYNTAX) or not text.strip():
+def _token_html(text: str, syntax_role: str) -> str:
+    token = syntax_role.removeprefix(SYNTAX)
+    if not syntax_role.startswith(SYNTAX) or not text.strip():
         return escape(text)
     return f'<span data-token="{token}">{escape(text)}</span>'

@@ -18,9 +18,9 @@ from textual.binding import Binding, BindingType
 from cluster.values.members import NodeId
 from cluster.values.steps import MESSAGE_VERBS, parse_step
 from talk.deck.model import Act
-from talk.learn.backends import LessonBackend, PacedLessonBackend
+from talk.learn.backends import LessonBackend, RealTimeSimLessonBackend
 from talk.learn.card import ANSWER_TARGET
-from talk.learn.controls import UserControl, control_for_action, is_same_step
+from talk.learn.controls import KeyOrCommand, control_for_action, is_same_step
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
@@ -30,7 +30,7 @@ from talk.learn.screen import (
     StepDiagram,
     dim_frame,
     displayed_diagram,
-    looped_playback,
+    looped_animation_data,
     paint_lesson,
     paint_lesson_footer,
     paint_return_hint,
@@ -52,7 +52,7 @@ from tui.recording.timeline import is_drawable
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.overview import screen as home
-from tui.screens.sheets.start import paint_start
+from tui.screens.sheets.start import paint_startup_screen
 from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05
@@ -92,7 +92,7 @@ class TutorialApp(MasterlessApp):
     def __init__(
         self,
         lessons: Sequence[Lesson],
-        first: Lesson | None,
+        first_lesson: Lesson | None,
         new_backend: Callable[[], LessonBackend],
         completed: CompletedLessons,
         appearance: AppearanceOptions,
@@ -117,11 +117,11 @@ class TutorialApp(MasterlessApp):
         )
         self.lessons, self.completed = lessons, completed
         self.session: LessonSession | None = None
-        self.in_menu = first is None
+        self.in_menu = first_lesson is None
         self.menu = LessonMenu(lessons, completed)
-        if first is not None:
-            self.menu.highlighted = lessons.index(first)
-        self._requested = first
+        if first_lesson is not None:
+            self.menu.highlighted = lessons.index(first_lesson)
+        self._requested = first_lesson
         """The lesson to start once the previous cluster has stopped."""
         self._new_backend = new_backend
         self.animations = AnimationPlayer(1)
@@ -141,7 +141,7 @@ class TutorialApp(MasterlessApp):
                 elif self.session is None:
                     await asyncio.sleep(IDLE_S)
                 else:
-                    await self.session.pass_time()
+                    await self.session.advance_one_tick()
                     self._sync_with_lesson_page()
         finally:
             await self.animations.stop()
@@ -155,7 +155,7 @@ class TutorialApp(MasterlessApp):
         assert lesson is not None
         backend = self._new_backend()
         if lesson.needs_simulator and not backend.simulated:
-            backend = PacedLessonBackend(1)
+            backend = RealTimeSimLessonBackend(1)
         self.session = LessonSession(
             lesson, backend, FactForwarder(self.feed.facts.extend, self.reset_history)
         )
@@ -192,7 +192,7 @@ class TutorialApp(MasterlessApp):
         if state.is_complete:
             self.completed.add(state.lesson.progress_id)
         if state.phase == "ready" and not self.animations.film:
-            self.animations.begin(state.lesson.deck)
+            self.animations.start_simulations(state.lesson.deck)
         if state.detour:
             return
         is_guided = state.is_awaiting_user and not state.step.is_challenge
@@ -202,7 +202,7 @@ class TutorialApp(MasterlessApp):
             # Return to the card, because the reader may have solved the challenge on another tab.
             self.state.selection = replace(self.state.selection, screen="home", help=False)
         if is_guided and state.step.action is not None:
-            self._select_message(state.step.action)
+            self._select_pending_message_for(state.step.action)
         node = control_for_action(state.step.action).node if is_guided else ""
         self.state.selection = replace(
             self.state.selection, selected=NodeId(node) if node else None
@@ -212,13 +212,13 @@ class TutorialApp(MasterlessApp):
         if key is not None and key != self.keys.followed_key:
             self.keys.track_key(key)
 
-    def _select_message(self, action: Act) -> None:
+    def _select_pending_message_for(self, action: Act) -> None:
         """Select the waiting message that a step's action is about."""
-        self.steps.sync()
+        self.steps.sync_with_simulator()
         if self.steps.view is not None and action.verb in MESSAGE_VERBS:
             for index, message in enumerate(self.steps.view.state.messages):
-                if is_same_step(action, message.command(parse_step(action.command_text).verb)):
-                    self.steps.select(index)
+                if is_same_step(action, message.to_command(parse_step(action.command_text).verb)):
+                    self.steps.select_message_or_timer(index)
 
     # --- keys ------------------------------------------------------------------------------------
 
@@ -228,7 +228,7 @@ class TutorialApp(MasterlessApp):
             self._choose_answer(self.session.state, DIGITS[action])
         # The left and right arrows still select a node while the other arrows choose an answer.
         elif on_card and action in ("left", "right"):
-            super().do("next_node" if action == "right" else "previous_node")
+            super().perform_action("next_node" if action == "right" else "previous_node")
             self.state.dirty = True
         else:
             super().action_do(action)
@@ -244,26 +244,30 @@ class TutorialApp(MasterlessApp):
         if self.session is not None and not self.in_menu:
             self._requested, self.state.dirty = self.session.state.lesson, True
 
-    def do(self, action: Action) -> None:
+    def perform_action(self, action: Action) -> None:
         if self.state.closing or action in ("quit", "suspend"):
-            super().do(action)
+            super().perform_action(action)
         elif self.in_menu:
             self._handle_menu_key(action)
         elif action == "tutorial":
             self.in_menu = True
         elif self._is_starting():
             self.in_menu = action == "back"
-        elif action == "back" and self.state.selection.screen != "home" and not self._has_sheet():
-            super().do("home")
-        elif not (self._shows_lesson() and self._handle_lesson_key(action)):
-            super().do(action)
+        elif (
+            action == "back" and self.state.selection.screen != "home" and not self._is_popup_open()
+        ):
+            super().perform_action("home")
+        elif not (self._shows_lesson() and self._try_handle_lesson_key(action)):
+            super().perform_action(action)
         self._sync_with_lesson_page()
 
-    def _has_sheet(self) -> bool:
-        return self.state.selection.help or bool(self.state.selection.term) or self.pointer.marks
+    def _is_popup_open(self) -> bool:
+        return (
+            self.state.selection.help or bool(self.state.selection.term) or self.pointer.has_overlay
+        )
 
     def _shows_lesson(self) -> bool:
-        return self.state.selection.screen == "home" and not self._has_sheet()
+        return self.state.selection.screen == "home" and not self._is_popup_open()
 
     def _is_starting(self) -> bool:
         session = self.session
@@ -274,7 +278,7 @@ class TutorialApp(MasterlessApp):
     def _handle_menu_key(self, action: Action) -> None:
         self.menu.handle_action(action)
         if action in ("node", "run"):
-            if not self._can_resume():
+            if not self._can_resume_lesson():
                 self._requested = self.menu.lesson
             self.in_menu = False
             self.state.selection = replace(self.state.selection, screen="home", help=False)
@@ -283,13 +287,13 @@ class TutorialApp(MasterlessApp):
         elif action == "tutorial" and self.session is not None:
             self.in_menu = False
 
-    def _can_resume(self) -> bool:
+    def _can_resume_lesson(self) -> bool:
         state = self.session.state if self.session is not None else None
         return state is not None and not state.is_complete and state.lesson is self.menu.lesson
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
         target = message.hit.target
-        if self.in_menu and self.menu.handle_click(target):
+        if self.in_menu and self.menu.try_handle_click(target):
             message.prevent_default()
             self.action_do("run")
         elif isinstance(target, str) and target.startswith(ANSWER_TARGET):
@@ -297,7 +301,7 @@ class TutorialApp(MasterlessApp):
             if self.session is not None and self.session.state.has_open_question:
                 self._choose_answer(self.session.state, int(target.removeprefix(ANSWER_TARGET)))
 
-    def _handle_lesson_key(self, action: Action) -> bool:
+    def _try_handle_lesson_key(self, action: Action) -> bool:
         """Handle a keyboard shortcut that has a special meaning during a lesson.
 
         Return whether the shortcut was handled.
@@ -321,26 +325,26 @@ class TutorialApp(MasterlessApp):
 
     def _advance_lesson(self, session: LessonSession) -> None:
         state = session.state
-        self.feed.playback.press("live", self.feed.live_time())
+        self.feed.playback.apply_command("live", self.feed.live_time())
         self.state.show_notice("")
         control = control_for_action(state.step.action)
         if self._page < self._pages - 1:
             self._page += 1
-        elif state.has_broken_rule:
+        elif state.has_failed_challenge:
             self.action_restart()
         elif state.has_open_challenge:
             state.hint, self._page = (state.hint + 1) % (len(state.step.hints) + 1), 0
         elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
         elif state.next_action == "act" and control.key_label != "enter":
-            self._help_with_control(control)
+            self._prompt_for_input(control)
         elif state.next_action == "finish":
-            self.menu.highlight_unfinished(self.lessons.index(state.lesson) + 1)
+            self.menu.highlight_next_unfinished(self.lessons.index(state.lesson) + 1)
             self.in_menu = True
         else:
             session.advance_lesson()
 
-    def _help_with_control(self, control: UserControl) -> None:
+    def _prompt_for_input(self, control: KeyOrCommand) -> None:
         """Help a user who pressed Enter instead of performing the step's action.
 
         Select the action's node, if it has one. Then fill in the command line, or show which key to
@@ -349,7 +353,7 @@ class TutorialApp(MasterlessApp):
         if control.node:
             self.state.selection = replace(self.state.selection, selected=NodeId(control.node))
         if control.command:
-            self.command_line.open("command")
+            self.command_line.open_prompt("command")
             self.command_line.paste(control.command)
         else:
             self.state.show_notice(f"Press {control.key_label} to do this step yourself.")
@@ -373,22 +377,22 @@ class TutorialApp(MasterlessApp):
             )
             need = lesson.deck.cluster_spec(0) if lesson else None
             blank = replace(scene, view=ClusterView())
-            return paint_start(
+            return paint_startup_screen(
                 blank, width, height, message, need.nodes if need else 1, show_count=False
             )
         if self.state.selection.screen != "home" or self.state.selection.help or scene.term:
             frame = super().frame(scene, width, height)
-            if scene.typing is None and not scene.notice and not self._has_sheet():
+            if scene.typing is None and not scene.notice and not self._is_popup_open():
                 paint_return_hint(frame)
             return frame
         return self._lesson_frame(self.session, scene, width, height)
 
     def _lesson_frame(self, session: LessonSession, scene: Scene, width: int, height: int) -> Frame:
         view, picture = displayed_diagram(session.state), None
-        position_us = self.animations.playback_us(view, monotonic(), frozen=False)
+        position_us = self.animations.update_position_us(view, monotonic(), frozen=False)
         if view is not None:
             picture = StepDiagram(
-                view, session.copies, looped_playback(self.animations.film, position_us)
+                view, session.copies, looped_animation_data(self.animations.film, position_us)
             )
         frame, self._pages = paint_lesson(
             scene, (width, height), session.state, picture, self._page, session.activity_text
@@ -410,5 +414,5 @@ class TutorialApp(MasterlessApp):
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
         has_cluster = is_drawable(scene.view)
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
-        prompt = f"{'Continue' if self._can_resume() else 'Start'} {self.menu.lesson.label.lower()}"
+        prompt = f"{'Continue' if self._can_resume_lesson() else 'Start'} {self.menu.lesson.label.lower()}"
         return self.menu.paint(frame, scene, prompt, "explore on your own")

@@ -15,13 +15,14 @@ from cluster.config import MS, ProfileName
 from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import ManualFault, UserAction
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
-from cluster.sim.interactive.session import WatchedWorld
-from cluster.values.faults import FaultOrder
+from cluster.sim.interactive.session import InteractiveSim
+from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
 from talk.learn.lesson import KEY_VERBS
-from talk.stage.backend import ActResult, Progress, TalkBackend, TalkBackendError
+from talk.stage.backend import ActionResult, ProgressSink, TalkBackend, TalkBackendError
 from talk.stage.simulated import CATCH_UP_MAX_US, SimulatedBackend
 from tui.commands import parse_quorums
 from tui.sources.simulated_keys import build_key_replicas, to_request, with_result
@@ -39,15 +40,15 @@ class LessonBackend(TalkBackend, Steppable, Protocol):
     quorums: Quorums
     """The quorums of a cue's reads and writes."""
 
-    async def send(self, operation: KeyOperation) -> KeyOperation:
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
         """Send a read or a write to its node, and return the operation with its result."""
         ...
 
-    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
         """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
         ...
 
-    async def copies(self, key: str) -> tuple[KeyCopy, ...]:
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         """Return the data that each node stores for a key. This method is read-only."""
         ...
 
@@ -56,15 +57,17 @@ class LessonBackend(TalkBackend, Steppable, Protocol):
         ...
 
 
-async def perform_key_action(backend: LessonBackend, action: Act) -> ActResult:
+async def perform_key_action(backend: LessonBackend, action: Act) -> ActionResult:
     """Perform one of the `KEY_VERBS`."""
     if action.verb == "quorum":
         backend.quorums = parse_quorums(" ".join(action.args))
-        return ActResult("set the quorums")
-    return ActResult(describe_operation(await backend.send(_operation_of(backend, action))))
+        return ActionResult("set the quorums")
+    return ActionResult(
+        describe_operation(await backend.send_operation(_key_operation_for(backend, action)))
+    )
 
 
-def _operation_of(backend: LessonBackend, action: Act) -> KeyOperation:
+def _key_operation_for(backend: LessonBackend, action: Act) -> KeyOperation:
     key, *value, node = action.args
     if increments := action.verb == "increment":
         key, node, *value = action.args
@@ -90,61 +93,63 @@ class SimulatedLessonBackend(SimulatedBackend):
     def stepping(self) -> StepState | None:
         return self._watched.stepper.state() if self._watched is not None else None
 
-    async def step(self, command: StepCommand) -> str:
+    async def step_and_describe(self, command: StepCommand) -> ActionSummary:
         return self._apply_user_action(command)
 
-    def _apply_user_action(self, action: UserAction) -> str:
+    def _apply_user_action(self, action: UserAction) -> ActionSummary:
         if self._watched is None:
             raise LabError(NO_CLUSTER)
         try:
-            return self._act(self._watched, action)
+            return self._apply_action(self._watched, action)
         except TalkBackendError as error:
             raise LabError(str(error)) from None
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         if act.verb not in KEY_VERBS:
             return await super().perform(act, progress)
         if self._watched is None or self.stepping is None or act.verb == "quorum":
             return await perform_key_action(self, act)
-        self._submit(self._watched, _operation_of(self, act))  # Later steps decide its outcome.
-        return ActResult("sent the request")
+        self._submit_and_get_index(
+            self._watched, _key_operation_for(self, act)
+        )  # Later steps decide its outcome.
+        return ActionResult("sent the request")
 
-    async def send(self, operation: KeyOperation) -> KeyOperation:
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
         if (watched := self._watched) is None:
             return replace(operation, outcome="failed", detail=NO_CLUSTER)
-        number = self._submit(watched, operation)
+        number = self._submit_and_get_index(watched, operation)
         while self._sent[number].outcome == "pending" and self._watched is watched:
             await (self.pass_time(10 * MS) if self.stepping is None else asyncio.sleep(_POLL_S))
         return self._sent[number]
 
-    def _submit(self, watched: WatchedWorld, operation: KeyOperation) -> int:
+    def _submit_and_get_index(self, simulation: InteractiveSim, operation: KeyOperation) -> int:
         self._sent.append(operation)
-        self._act(watched, to_request(len(self._sent) - 1, operation))
+        self._apply_action(simulation, to_request(len(self._sent) - 1, operation))
         return len(self._sent) - 1
 
-    def _act(self, world: WatchedWorld, action: UserAction) -> str:
-        message = super()._act(world, action)
+    def _apply_action(self, world: InteractiveSim, action: UserAction) -> ActionSummary:
+        message = super()._apply_action(world, action)
         while self.operations and self._finished_after[len(self.operations) - 1] > len(world.done):
             self.operations.pop()  # The step that finished this operation was undone.
         self._collect_results(world)
         return message
 
-    def play(self, duration_us: int) -> None:
-        super().play(duration_us)
+    def simulate_for(self, duration_us: int) -> None:
+        super().simulate_for(duration_us)
         if self._watched is not None:
             self._collect_results(self._watched)
 
-    def _collect_results(self, world: WatchedWorld) -> None:
+    def _collect_results(self, world: InteractiveSim) -> None:
         for result in world.requests.take_results():
             request = replace(self._sent[result.number], replicas=(), values=(), detail="")
             self._sent[result.number] = with_result(request, result)
             self._finished_after[len(self.operations)] = len(world.done)
             self.operations.append(self._sent[result.number])
 
-    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
         return self._apply_user_action(ManualFault(fault, ",".join(nodes)))
 
-    async def copies(self, key: str) -> tuple[KeyCopy, ...]:
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (watched := self._watched) is None:
             return ()
         names = tuple(map(NodeId, watched.faults.expected))
@@ -155,7 +160,7 @@ class SimulatedLessonBackend(SimulatedBackend):
         return frozenset()  # A simulated node has no process.
 
 
-class PacedLessonBackend(SimulatedLessonBackend):
+class RealTimeSimLessonBackend(SimulatedLessonBackend):
     """A simulation that follows the wall clock, so that a reader can take a lesson on it."""
 
     _played_ns = 0
@@ -163,4 +168,4 @@ class PacedLessonBackend(SimulatedLessonBackend):
     async def pass_time(self, duration_us: int) -> None:
         await asyncio.sleep(duration_us / 1e6)
         before, self._played_ns = self._played_ns, monotonic_ns()
-        self.play(min((self._played_ns - before) // 1_000, CATCH_UP_MAX_US))
+        self.simulate_for(min((self._played_ns - before) // 1_000, CATCH_UP_MAX_US))

@@ -16,7 +16,7 @@ from talk.learn.card_text import (
     outcome_paragraphs,
 )
 from talk.learn.state import LessonState, StepOutcome
-from tui.draw.frame import Button, Frame, StyledText, ink_at, ink_index
+from tui.draw.frame import Button, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
@@ -80,8 +80,8 @@ def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[Ca
     return [_join_with_spacing([part for part in page if part], rows) for page in pages]
 
 
-def _join_with_spacing(sections: list[list[CardLine]], rows: int) -> list[CardLine]:
-    spare = rows - sum(map(len, sections))
+def _join_with_spacing(sections: list[list[CardLine]], max_rows: int) -> list[CardLine]:
+    spare = max_rows - sum(map(len, sections))
     lines: list[CardLine] = []
     for index, section in enumerate(sections):
         if index and len(sections) - index <= spare:
@@ -100,9 +100,9 @@ def paint_card(
     box: Box,
     state: LessonState,
     page: int,
-    activity: str,
+    status_text: str,
     typed_text: str = "",
-    selected: NodeId | None = None,
+    selected_node: NodeId | None = None,
 ) -> PageCount:
     """Draw one page of the card, and return the number of pages."""
     card = Frame(box.width, box.height)
@@ -112,7 +112,7 @@ def paint_card(
     room = box.width - len(lesson.label) - text_width(state.step.title) - 12
     status = first_fitting([f"{dots} {position}", position], room) or f"{state.shown + 1}/{total}"
     inner = paint_popup_border(card, lesson.label, state.step.title, status if total > 1 else "")
-    cap, instruction = next_key_prompt(state, activity, typed_text, selected)
+    cap, instruction = next_key_prompt(state, status_text, typed_text, selected_node)
     prompt_rows = len(wrap(instruction, max(1, inner.width - len(cap) - 3))) or 1
     roomy = inner.height >= _ROOMY_ROWS
     sections = card_sections(state)
@@ -132,31 +132,31 @@ def paint_card(
     paste_popup(frame, card, box)
     for y, line in enumerate(pages[page], start=box.y + top):
         if line.answer and state.has_open_question:
-            frame.hit(box.x + area.x, y, area.width, 1, f"{ANSWER_TARGET}{line.answer}")
+            frame.add_hitbox(box.x + area.x, y, area.width, 1, f"{ANSWER_TARGET}{line.answer}")
     if cap == "enter" and not typed_text:
-        frame.hit(box.x + prompt.x, box.y + prompt.y, prompt.width, 1, Button("run"))
+        frame.add_hitbox(box.x + prompt.x, box.y + prompt.y, prompt.width, 1, Button("run"))
     return len(pages)
 
 
-def paint_popup_border(sheet: Frame, badge: str, title: str, status: str) -> Box:
+def paint_popup_border(popup: Frame, badge: str, title: str, status: str) -> Box:
     """Draw the border of a card or of the lesson list, and return the area for its content."""
-    inner = paint_panel(sheet, Box(0, 0, sheet.width, sheet.height), "", border="accent")
-    sheet.right(sheet.width - 2, 0, status and f" {status} ", "accent")
-    x = paint_badge(sheet, 2, 0, badge, "accent")
-    room = sheet.width - x - text_width(status) - 6
-    sheet.text(x, 0, f" {fit(title, room)} ", "title", bold=True)
+    inner = paint_panel(popup, Box(0, 0, popup.width, popup.height), "", border="accent")
+    popup.text_right(popup.width - 2, 0, status and f" {status} ", "accent")
+    x = paint_badge(popup, 2, 0, badge, "accent")
+    room = popup.width - x - text_width(status) - 6
+    popup.text(x, 0, f" {fit(title, room)} ", "title", bold=True)
     return inner
 
 
-def paste_popup(frame: Frame, sheet: Frame, box: Box) -> None:
-    """Copy the overlay panel `sheet` into `frame` at the position of `box`.
+def paste_popup(frame: Frame, popup: Frame, box: Box) -> None:
+    """Copy the overlay panel `popup` into `frame` at the position of `box`.
 
-    Cells that have no background colour are given the `sheet.bg` colour.
+    Cells that have no background colour are given the `popup.bg` colour.
     """
-    used = {index: ink_at(index) for row in sheet.inks for index in set(row)}
-    tinted = {i: ink_index(ink._replace(bg=ink.bg or "sheet.bg")) for i, ink in used.items()}
-    sheet.inks = [[tinted[index] for index in row] for row in sheet.inks]
-    frame.paste(sheet, box.x, box.y)
+    used = {index: style_by_id(index) for row in popup.inks for index in set(row)}
+    tinted = {i: intern_style(ink._replace(bg=ink.bg or "sheet.bg")) for i, ink in used.items()}
+    popup.inks = [[tinted[index] for index in row] for row in popup.inks]
+    frame.paste(popup, box.x, box.y)
 
 
 def _paint_line(card: Frame, area: Box, y: int, line: CardLine) -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from talk.deck.markdown import join_lines
-from talk.deck.model import Block, Run, line_text
+from talk.deck.model import Block, StyledRun, line_text
 from talk.learn.controls import control_for_action
 from talk.learn.lesson import LessonStep, manual_page_name
 from talk.learn.state import LessonState, StepOutcome
@@ -56,7 +56,7 @@ def card_sections(state: LessonState) -> list[Section]:
         return _result_sections(step, choice, state.outcomes[state.shown])
     if step.is_challenge:
         return _challenge_sections(state)
-    sections = _block_sections(step.text)
+    sections = _blocks_to_sections(step.text)
     if step.choices:
         question = sections.pop() if sections else []
         answers = [
@@ -78,12 +78,12 @@ def _challenge_sections(state: LessonState) -> list[Section]:
     blocks = [block for block in step.text if block not in step.hints]
     marks = {"held": ("✓ ", "good"), "broken": ("✕ ", "bad")}
     goals = [Paragraph([(g.text, "")], marks.get(g.state, ("○ ", "muted"))) for g in state.goals]
-    return [*_block_sections([step.hints[state.hint - 1]] if state.hint else blocks), goals]
+    return [*_blocks_to_sections([step.hints[state.hint - 1]] if state.hint else blocks), goals]
 
 
 def _challenge_prompt(state: LessonState) -> KeyAndInstruction:
     count = len(state.step.hints)
-    if state.has_broken_rule:
+    if state.has_failed_challenge:
         return "enter", "You broke a rule. Start again on a new cluster."
     if state.hint < count:
         return "enter", f"Stuck? Show hint {state.hint + 1} of {count}."
@@ -91,22 +91,22 @@ def _challenge_prompt(state: LessonState) -> KeyAndInstruction:
 
 
 def next_key_prompt(
-    state: LessonState, activity: str, typed_text: str = "", selected: NodeId | None = None
+    state: LessonState, status_text: str, typed_text: str = "", selected_node: NodeId | None = None
 ) -> KeyAndInstruction:
     """Return the key that the reader should press next, and what the key does.
 
-    `typed_text` is the text on the dashboard's command line, and `selected` is the selected node.
+    `typed_text` is the text on the dashboard's command line, and `selected_node` is the selected node.
     """
     step, steps = state.step, state.lesson.steps
     match state.next_action:
         case "wait":
-            return "", activity
+            return "", status_text
         case "choose":
             return f"1-{len(step.choices)}", "Choose your answer with a digit, or with ↑ and ↓."
         case "act":
             if step.is_challenge:
                 return _challenge_prompt(state)
-            return _action_prompt(step, typed_text, selected)
+            return _action_prompt(step, typed_text, selected_node)
         case "rebuild":
             return "enter", "Try again." if state.error else "Continue the lesson."
         case "reveal":
@@ -126,25 +126,27 @@ def _action_prompt(step: LessonStep, typed_text: str, selected: NodeId | None) -
     return control.key_label, step.instruction
 
 
-def _result_sections(step: LessonStep, choice: int | None, outcome: StepOutcome) -> list[Section]:
+def _result_sections(
+    step: LessonStep, answer_index: int | None, outcome: StepOutcome
+) -> list[Section]:
     sections: list[Section] = []
     if not outcome.is_as_expected:
         text = "The cluster did not do what this lesson expected. This can happen on a busy computer. Any later experiment gets a new cluster. What happened:"
         sections.append([Paragraph([(text, "warn")], ("! ", "warn"))])
     elif step.is_challenge:
         sections.append([Paragraph([("Solved.", "good")])])
-    elif choice is not None:
-        sections.append(_answer_feedback(step, choice))
+    elif answer_index is not None:
+        sections.append(_answer_feedback(step, answer_index))
     if measurements := outcome_paragraphs(outcome):
         sections.append(measurements)
-    explanation = _block_sections(step.explanation)
+    explanation = _blocks_to_sections(step.explanation)
     if explanation and not outcome.is_as_expected:
         explanation[0].insert(0, Paragraph([("What normally happens:", "title")]))
     return sections + explanation
 
 
-def _answer_feedback(step: LessonStep, choice: int) -> Section:
-    answer = step.choices[choice]
+def _answer_feedback(step: LessonStep, answer_index: int) -> Section:
+    answer = step.choices[answer_index]
     if answer.correct:
         right = Paragraph([("Right: ", "good"), *_to_styled_text(answer.text)])
         return [right, Paragraph(_to_styled_text(answer.feedback))] if answer.feedback else [right]
@@ -190,7 +192,7 @@ def _claim_paragraph(result: ClaimResult) -> Paragraph:
     return Paragraph([(result.text, ""), (figure, "muted")], ("✓ ", "good"))
 
 
-def _block_sections(blocks: Iterable[Block]) -> list[Section]:
+def _blocks_to_sections(blocks: Iterable[Block]) -> list[Section]:
     sections: list[Section] = []
     in_list = False
     for block in blocks:
@@ -217,5 +219,5 @@ def _block_paragraphs(block: Block) -> Section:
     return [Paragraph(text, (markers.get(block.kind, ""), "accent"))]
 
 
-def _to_styled_text(runs: Iterable[Run]) -> StyledText:
+def _to_styled_text(runs: Iterable[StyledRun]) -> StyledText:
     return [(text, _ROLES.get(style, "")) for text, style in runs]

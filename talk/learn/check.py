@@ -16,12 +16,12 @@ async def run_lesson(
     lesson: Lesson,
     backend: LessonBackend,
     *,
-    reading_us: int = 0,
+    page_delay_us: int = 0,
     on_tick: Callable[[LessonSession], None] = lambda _session: None,
 ) -> LessonState:
     """Run a lesson to its end, and return its final state.
 
-    `reading_us` is how long to wait on each page before the next key press, in microseconds of
+    `page_delay_us` is how long to wait on each page before the next key press, in microseconds of
     cluster time.
     """
     session = LessonSession(lesson, backend)
@@ -29,12 +29,12 @@ async def run_lesson(
     try:
         while True:
             while state.next_action == "wait":
-                await session.pass_time()
+                await session.advance_one_tick()
                 on_tick(session)
             if state.phase == "failed":
                 return state
-            for _ in range(reading_us // TICK_US + 1):  # In step mode, the clock stands still.
-                await session.pass_time()
+            for _ in range(page_delay_us // TICK_US + 1):  # In step mode, the clock stands still.
+                await session.advance_one_tick()
                 on_tick(session)
             if state.next_action == "finish":
                 return state

@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from cluster.errors import ExitStatus
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options, appearance_from_args
 from tui.cli.output import print_streaming_line, say, warn
 from tui.cli.parser import Commands, run_async
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
     from talk.learn.backends import LessonBackend
@@ -23,8 +24,10 @@ if TYPE_CHECKING:
 SEED: Final = 1
 
 
-def add(commands: Commands) -> None:
-    parser = commands.add("learn", learn, "Take the hands-on tutorial on a live cluster")
+def add_learn_command(commands: Commands) -> None:
+    parser = commands.add(
+        "learn", run_learn_command, "Take the hands-on tutorial on a live cluster"
+    )
     add = parser.add_argument
     add(
         "lesson",
@@ -55,8 +58,8 @@ def add(commands: Commands) -> None:
     add_appearance_options(parser)
 
 
-def learn(args: argparse.Namespace) -> int:
-    lessons, chosen = _find_lessons(args.lesson)
+def run_learn_command(args: argparse.Namespace) -> ExitStatus:
+    lessons, chosen = _load_lessons_and_selection(args.lesson)
     selected = lessons if chosen is None else (chosen,)
     for lesson in selected:
         for warning in lesson.deck.warnings:
@@ -69,9 +72,9 @@ def learn(args: argparse.Namespace) -> int:
         return _export_lessons(selected, args.export, real_processes=args.real)
     if args.real:
         raise CommandError("--real requires --check or --export.", EXIT_USAGE)
-    if args.list or (chosen is None and not can_draw()):
+    if args.list or (chosen is None and not is_ansi_terminal()):
         return _print_lesson_list(lessons)
-    if not can_draw():
+    if not is_ansi_terminal():
         message = f"a lesson needs a terminal. To read it in a browser, run `{args.prog} learn --export lessons.html`."
         raise CommandError(message, EXIT_USAGE)
     appearance = appearance_from_args(args)
@@ -86,76 +89,85 @@ def create_menu(lessons: tuple[Lesson, ...] = ()) -> LessonMenu:
     from talk.learn.menu import LessonMenu
     from talk.learn.progress import CompletedLessons
 
-    return LessonMenu(lessons or _find_lessons("")[0], CompletedLessons())
+    return LessonMenu(lessons or _load_lessons_and_selection("")[0], CompletedLessons())
 
 
 def run_tutorial(
     appearance: AppearanceOptions,
     run_demo: Callable[[], int],
     lessons: tuple[Lesson, ...] = (),
-    first: Lesson | None = None,
+    first_lesson: Lesson | None = None,
     menu: LessonMenu | None = None,
     *,
     simulated: bool = False,
-) -> int:
+) -> ExitStatus:
     """Alternate between the tutorial and the demo until the user quits. Return the exit status.
     `menu` is the list in which the demo lets the user choose the next lesson.
     """
     from talk.learn.live import run_lessons
     from tui.dashboard.app import SWITCH
 
-    lessons = lessons or _find_lessons("")[0]
+    lessons = lessons or _load_lessons_and_selection("")[0]
     while (
-        status := run_async(run_lessons(lessons, first, appearance, SEED, simulated=simulated))
+        status := run_async(
+            run_lessons(lessons, first_lesson, appearance, SEED, simulated=simulated)
+        )
     ) == SWITCH:
         if menu is not None:
             menu.completed.reload()
-            menu.highlight_unfinished()
+            menu.highlight_next_unfinished()
         if (status := run_demo()) != SWITCH:
             break
-        first = menu.lesson if menu is not None else None
+        first_lesson = menu.lesson if menu is not None else None
     return status
 
 
-def _run_demo(appearance: AppearanceOptions, menu: LessonMenu) -> int:
+def _run_demo(appearance: AppearanceOptions, menu: LessonMenu) -> ExitStatus:
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
     from tui.app import run_demo
 
     try:
         return run_demo(
-            DemoOptions(seed=SEED), appearance=appearance, tutorial=True, lesson_list=lambda: menu
+            DemoOptions(seed=SEED),
+            appearance=appearance,
+            offer_tutorial=True,
+            lesson_list=lambda: menu,
         )
     except LabError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
 
 
-def _find_lessons(argument: str) -> tuple[tuple[Lesson, ...], Lesson | None]:
-    """Return the available lessons and the lesson that `argument` selects.
+def _load_lessons_and_selection(number_or_path: str) -> tuple[tuple[Lesson, ...], Lesson | None]:
+    """Return the available lessons and the lesson that `number_or_path` selects.
 
     The second value is None if the argument doesn't select a single lesson.
     """
     from talk.deck.model import DeckError
     from talk.learn.lesson import BUNDLED, open_lessons
 
-    path = Path(argument) if argument and not argument.isdecimal() else BUNDLED
+    path = Path(number_or_path) if number_or_path and not number_or_path.isdecimal() else BUNDLED
     if not os.path.exists(path):
-        message = f"there is no lesson or file named {argument!r}. Use --list to see the lessons."
+        message = (
+            f"there is no lesson or file named {number_or_path!r}. Use --list to see the lessons."
+        )
         raise CommandError(message, EXIT_USAGE)
     try:
         lessons = open_lessons(path)
     except DeckError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
-    if not argument.isdecimal():
+    if not number_or_path.isdecimal():
         return lessons, None if path.is_dir() else lessons[0]
-    chosen = next((each for each in lessons if str(each.number) == argument.lstrip("0")), None)
+    chosen = next(
+        (each for each in lessons if str(each.number) == number_or_path.lstrip("0")), None
+    )
     if chosen is None:
-        message = f"there is no lesson {argument}. Choose a lesson from 1 to {len(lessons)}."
+        message = f"there is no lesson {number_or_path}. Choose a lesson from 1 to {len(lessons)}."
         raise CommandError(message, EXIT_USAGE)
     return lessons, chosen
 
 
-def _print_lesson_list(lessons: tuple[Lesson, ...]) -> int:
+def _print_lesson_list(lessons: tuple[Lesson, ...]) -> ExitStatus:
     from talk.learn.progress import CompletedLessons
 
     completed, width = CompletedLessons().names, max(len(each.title) for each in lessons)
@@ -175,7 +187,7 @@ def _create_backend(lesson: Lesson, *, real_processes: bool) -> LessonBackend:
     return LiveLessonBackend(SEED) if is_real else SimulatedLessonBackend(SEED)
 
 
-async def check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
+async def check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> ExitStatus:
     """Run the lessons and print their reports. Return the exit status."""
     from talk.learn.check import has_passed, report_lines, run_lesson
 
@@ -189,7 +201,7 @@ async def check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) ->
     return EXIT_OK if passed == len(lessons) else EXIT_FAILURE
 
 
-def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
+def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> ExitStatus:
     from talk.cli_files import check_writable, write_output_file
 
     if path.suffix.lower() not in (".html", ".htm"):
@@ -199,14 +211,16 @@ def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: 
     check_writable(path)
 
     async def export() -> int:
-        write_output_file(path, await record_lessons_page(lessons, real_processes=real_processes))
+        write_output_file(
+            path, await record_lessons_as_html(lessons, real_processes=real_processes)
+        )
         say(f"Wrote {path}.")
         return EXIT_OK
 
     return run_async(export())
 
 
-async def record_lessons_page(lessons: Iterable[Lesson], *, real_processes: bool) -> str:
+async def record_lessons_as_html(lessons: Iterable[Lesson], *, real_processes: bool) -> str:
     """Record the lessons, and return the web page. Raise `CommandError` if a lesson fails."""
     from talk.learn.check import has_passed, report_lines
     from talk.learn.export import render_page

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from cluster.values.faults import ORDERS, FaultOrder
+from cluster.values.faults import ORDERS, FaultCommand
 from cluster.values.steps import ANY, StepCommand, parse_step
 from talk.deck.model import Act
 from tui.view.key_operation import KeyOperation
@@ -16,7 +16,7 @@ _REPAIRS: Final = ("start", "resume", "heal")
 """The actions that the undo shortcut performs too."""
 
 
-class UserControl(NamedTuple):
+class KeyOrCommand(NamedTuple):
     key_label: str
     """The key to press, or the command to type."""
     command: str = ""
@@ -25,35 +25,35 @@ class UserControl(NamedTuple):
     """The node to select, which is the target of a fault or the coordinator of a request."""
 
 
-def control_for_action(action: Act | None) -> UserControl:
+def control_for_action(action: Act | None) -> KeyOrCommand:
     """Return the key press or command with which the user performs an action.
 
     If the dashboard has no control for the action, the user presses Enter.
     """
     match (action.verb, action.args) if action is not None else ("", ()):
         case verb, (node,) if verb in _NODE_KEYS and node != "master":
-            return UserControl(_NODE_KEYS[verb], node=node)
+            return KeyOrCommand(_NODE_KEYS[verb], node=node)
         case "add", _:
-            return UserControl("a")
+            return KeyOrCommand("a")
         case "write", (key, value, node):
-            return UserControl("w", f"put {key} {value}", node)
+            return KeyOrCommand("w", f"put {key} {value}", node)
         case "read", (key, node):
-            return UserControl(f":get {key}", f"get {key}", node)
+            return KeyOrCommand(f":get {key}", f"get {key}", node)
         case (("partition" | "cut" | "heal" | "quorum") as verb, args):
             command = " ".join(("split" if verb == "partition" else verb, *args))
-            return UserControl(f":{command}", command)
+            return KeyOrCommand(f":{command}", command)
         case "step", _:
-            return UserControl("d")
+            return KeyOrCommand("d")
         case (("drop" | "hold") as verb, args):
             command = " ".join((verb, *args))
             shortcut = "x" if verb == "drop" else "h"
-            return UserControl(shortcut if len(args) == 3 else f":{command}", command)
+            return KeyOrCommand(shortcut if len(args) == 3 else f":{command}", command)
         case _:
-            return UserControl("enter")
+            return KeyOrCommand("enter")
 
 
 def is_same_fault(
-    action: Act, fault: FaultOrder, nodes: Collection[str], members: Collection[str]
+    action: Act, fault: FaultCommand, targets: Collection[str], members: Collection[str]
 ) -> bool:
     """Return whether the fault that the user requested matches `action`, the first action of a cue."""
     if fault == "undo":
@@ -61,10 +61,10 @@ def is_same_fault(
     if fault == "reconnect":
         return action.verb == "heal"
     expected = {name for arg in action.args for name in arg.split(",")}
-    if fault == "partition" and set(nodes) == set(members) - expected:
-        nodes = expected  # Either side describes the same split.
+    if fault == "partition" and set(targets) == set(members) - expected:
+        targets = expected  # Either side describes the same split.
     resumes = action.verb == "resume" and fault == "pause"
-    return (resumes or ORDERS.get(action.verb) == fault) and set(nodes) == expected
+    return (resumes or ORDERS.get(action.verb) == fault) and set(targets) == expected
 
 
 def is_same_step(action: Act, command: StepCommand) -> bool:

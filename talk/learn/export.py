@@ -18,7 +18,7 @@ from typing import Final
 from markdown_it import MarkdownIt
 from msgspec.structs import replace
 
-from talk.deck.model import Block, Run, Slide
+from talk.deck.model import Block, Slide, StyledRun
 from talk.handout.text import slide_text_html
 from talk.learn.card_text import outcome_paragraphs
 from talk.learn.lesson import Lesson, LessonStep, manual_page_name
@@ -36,7 +36,7 @@ _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'uns
 
 
 def render_page(
-    recorded: Sequence[RecordedLesson], library: FrameRowStore, *, real_processes: bool
+    recorded: Sequence[RecordedLesson], row_store: FrameRowStore, *, real_processes: bool
 ) -> str:
     lessons = [each.state.lesson for each in recorded]
     film = {
@@ -44,7 +44,7 @@ def render_page(
         "cell": [CELL_W, CELL_H],
         "font": FONT,
         "sizes": SIZES,
-        "rows": library.rows,
+        "rows": row_store.rows,
         "clips": {
             f"{_step_id(each.state.lesson, index)}{'-action' * acted}": frames
             for each in recorded
@@ -81,7 +81,7 @@ def _page_id(page: str) -> str:
     return f"manual-{page.replace('/', '-')}"
 
 
-def _menu_html(lessons: Iterable[Lesson], source: str) -> str:
+def _menu_html(lessons: Iterable[Lesson], cluster_description: str) -> str:
     items = "".join(
         f'<li><a href="#{_step_id(lesson, 0)}" data-lesson="{escape(lesson.name)}">'
         f"<small>{escape(lesson.part)}</small><b>{lesson.number}. {escape(lesson.title)}</b>"
@@ -90,7 +90,7 @@ def _menu_html(lessons: Iterable[Lesson], source: str) -> str:
     )
     return (
         f'<section id="lessons"><h1 tabindex="-1">{TITLE}</h1>\n<p>{INTRODUCTION}</p>\n'
-        f'<p class="muted">This page plays recordings of {source}. Every result was measured '
+        f'<p class="muted">This page plays recordings of {cluster_description}. Every result was measured '
         "during the recording. To break a live cluster yourself, run <code>masterless learn</code>."
         f'</p>\n<ol class="menu">\n{items}</ol></section>\n'
     )
@@ -121,9 +121,9 @@ def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
     )
 
 
-def _question_html(step: LessonStep, name: str) -> str:
+def _question_html(step: LessonStep, input_name: str) -> str:
     answers = "".join(
-        f'<label><input type="radio" name="{name}" value="{number}">'
+        f'<label><input type="radio" name="{input_name}" value="{number}">'
         f"<kbd>{number + 1}</kbd><span>{_runs_html(choice.text)}</span></label>\n"
         for number, choice in enumerate(step.choices)
     )
@@ -163,7 +163,7 @@ def _result_html(step: LessonStep, outcome: StepOutcome) -> str:
     )
 
 
-def _runs_html(runs: tuple[Run, ...]) -> str:
+def _runs_html(runs: tuple[StyledRun, ...]) -> str:
     return _blocks_html([Block("text", (runs,))]).strip().removeprefix("<p>").removesuffix("</p>")
 
 

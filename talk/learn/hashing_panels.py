@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from cluster.config import RingConfig
-from cluster.store.ring import build_ring, key_hash, partition_of, score_percent
+from cluster.store.ring import build_ring, key_hash, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
@@ -23,11 +23,11 @@ WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
 _LABEL_WIDTH: Final = 11
 _BAND_ROWS: Final = 3
-Owners = Sequence[Sequence[NodeId]]
+PartitionOwners = Sequence[Sequence[NodeId]]
 """The replicas of each partition, in order of preference."""
 
 
-def paint_address_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[str, str]) -> None:
+def paint_key_hash_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[str, str]) -> None:
     """Draw the hash and the partition of the view's key, below those of the key `beside`."""
     inner = paint_panel(frame, box, "From key to partition")
     if (ring := common_ring(scene.view.nodes, scene.now)) is None or inner.height < 3:
@@ -42,7 +42,7 @@ def paint_address_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[s
 
 
 def paint_hashing_panel(
-    frame: Frame, scene: Scene, box: Box, name: str, options: Mapping[str, str]
+    frame: Frame, scene: Scene, box: Box, panel_name: str, options: Mapping[str, str]
 ) -> None:
     """Draw one of the `WIDE_PANELS`."""
     if (ring := common_ring(scene.view.nodes, scene.now)) is None:
@@ -50,38 +50,43 @@ def paint_hashing_panel(
     count = int(text) if (text := options.get("before", "")).isdecimal() else 0
     members = ring.members[: count or None]
     before = build_ring(members, ring.partitions, ring.replicas, RingConfig().load_slack).owners
-    after: Owners = [[ring.members[index] for index in owners] for owners in ring.owners]
+    after: PartitionOwners = [[ring.members[index] for index in owners] for owners in ring.owners]
     if (gone := options.get("without")) in ring.members and len(ring.members) > ring.replicas:
         rest = tuple(member for member in ring.members if member != gone)
         after = build_ring(rest, ring.partitions, ring.replicas, RingConfig().load_slack).owners
     sheet = Frame(box.width, box.height)
-    if name in ("scores", "ranking"):
+    if panel_name in ("scores", "ranking"):
         key = options.get("key", "")
-        _paint_scores(sheet, ring, key, before, after if name == "ranking" else ())
+        _paint_hash_scores(sheet, ring, key, before, after if panel_name == "ranking" else ())
     else:
         title = "Which node has each partition?"
         inner = paint_panel(sheet, Box(0, 0, *box[2:]), title, status=("one column = 1 partition",))
         sizes = len(members), max(len(members) + 1, len(ring.members))
         modulo = [[[NodeId(f"n{p % n + 1}")] for p in range(ring.partitions)] for n in sizes]
-        needed = 1 + _BAND_ROWS * len(_bands(ring.partitions, inner.width))
-        rows = needed if inner.height >= needed * (1 + (name == "moves")) else 1 + _BAND_ROWS
-        _paint_moves(sheet, scene, inner.split_top(rows)[0], "hash mod n", sizes, *modulo)
-        if name == "moves":
+        needed = 1 + _BAND_ROWS * len(_partition_ranges_per_row(ring.partitions, inner.width))
+        rows = needed if inner.height >= needed * (1 + (panel_name == "moves")) else 1 + _BAND_ROWS
+        _paint_partition_moves(sheet, scene, inner.split_top(rows)[0], "hash mod n", sizes, *modulo)
+        if panel_name == "moves":
             lower = inner.split_top(rows + min(2, max(0, inner.height - 2 * rows)))[1]
-            _paint_moves(
+            _paint_partition_moves(
                 sheet, scene, lower.split_top(rows)[0], "highest score", sizes, before, after
             )
     frame.paste(sheet, box.x, box.y)
 
 
-def _bands(partitions: int, width: int) -> list[slice]:
+def _partition_ranges_per_row(partition_count: int, width: int) -> list[slice]:
     """Divide the partitions into runs that each fit on one line."""
     columns = max(1, width - _LABEL_WIDTH)
-    return [slice(first, first + columns) for first in range(0, partitions, columns)]
+    return [slice(first, first + columns) for first in range(0, partition_count, columns)]
 
 
-def _paint_moves(
-    frame: Frame, scene: Scene, box: Box, rule: str, sizes: tuple[int, int], *tables: Owners
+def _paint_partition_moves(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    title: str,
+    node_counts: tuple[int, int],
+    *tables: PartitionOwners,
 ) -> None:
     """Draw the first replica of each partition before and after a join, and mark the changes."""
     if box.height < 4:
@@ -90,18 +95,18 @@ def _paint_moves(
     moved = [a != b for a, b in zip(old, new, strict=True)]
     joined = set(new) - set(old)
     needed = sum(name in joined for name in new)
-    x = frame.text(box.x, box.y, f"{rule}: ", "title", bold=True)
+    x = frame.text(box.x, box.y, f"{title}: ", "title", bold=True)
     summary = f"{sum(moved)} of {len(moved)} move, {needed} of them to the new node"
     if len(summary) > box.right - x:
         summary = summary.replace(" of them", "")
     frame.text(x, box.y, fit(summary, box.right - x), "warn")
-    left, bands = box.x + _LABEL_WIDTH, _bands(len(moved), box.width)
+    left, bands = box.x + _LABEL_WIDTH, _partition_ranges_per_row(len(moved), box.width)
     if box.height <= _BAND_ROWS * len(bands):
-        bands = _bands(len(moved), box.width - len(" +99 more"))[:1]
-        frame.right(box.right, box.y + 3, f"+{sum(moved[bands[0].stop :])} more", "warn")
+        bands = _partition_ranges_per_row(len(moved), box.width - len(" +99 more"))[:1]
+        frame.text_right(box.right, box.y + 3, f"+{sum(moved[bands[0].stop :])} more", "warn")
     for index, band in enumerate(bands):
         top = box.y + 1 + index * _BAND_ROWS
-        for y, size, names in zip((top, top + 1), sizes, (old, new), strict=True):
+        for y, size, names in zip((top, top + 1), node_counts, (old, new), strict=True):
             frame.text(box.x, y, f"{size} nodes", "muted")
             for x, name in enumerate(names[band], left):
                 frame.text(x, y, name[-1], f"owner{node_colour_index(scene.view, name)}")
@@ -109,7 +114,9 @@ def _paint_moves(
         frame.text(left, top + 2, "".join("▲" if each else " " for each in moved[band]), "warn")
 
 
-def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after: Owners) -> None:
+def _paint_hash_scores(
+    frame: Frame, ring: RingTable, key: str, before: PartitionOwners, after: PartitionOwners
+) -> None:
     """Draw each node's score for the key's partition and the following ones. The replicas in `after`
     are marked, unless it is empty.
     """
@@ -127,7 +134,7 @@ def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after
         partition = (first + row) % ring.partitions
         label = fit(f"{partition:>2} {'' if row else key}", _LABEL_WIDTH - 1)
         frame.text(inner.x, y, label, "muted" if row else "accent")
-        scores = {name: score_percent(partition, name) for name in ring.members}
+        scores = {name: rendezvous_score_percent(partition, name) for name in ring.members}
         owners = after[partition] if after else ()
         lowest = min((scores[name] for name in owners), default=100)
         x = left

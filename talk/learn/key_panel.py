@@ -10,7 +10,7 @@ from tui.scene import Scene
 from tui.status.details.key_detail import (
     compare_with_replicas,
     format_context,
-    locate_key,
+    key_hash_partition_owners,
     value_text,
 )
 from tui.status.state.coverage import common_ring, node_state
@@ -25,13 +25,13 @@ def paint_key_panel(
     key: str,
     copies: tuple[KeyCopy, ...],
     *,
-    versions: bool = False,
+    show_versions: bool = False,
 ) -> None:
-    """Draw one row per node. Without a key, a row has only the node's state. If `versions` is true,
+    """Draw one row per node. Without a key, a row has only the node's state. If `show_versions` is true,
     a row has the key's version vector instead of the node's role.
     """
     view = scene.view
-    _, partition, replicas = locate_key(key, common_ring(view.nodes, scene.now))
+    _, partition, replicas = key_hash_partition_owners(key, common_ring(view.nodes, scene.now))
     masterless, masters = architecture_of(view) == "masterless", leaders(view, scene.now)
     status = (f"partition {partition}",) if key and masterless and partition >= 0 else ()
     title = f"Who stores {key}?" if key else "Nodes"
@@ -39,15 +39,15 @@ def paint_key_panel(
     by_node = {copy.node: copy for copy in copies}
     for y, name in zip(range(inner.y, inner.bottom), view.nodes, strict=False):
         state, copy = node_state(view, name, scene.now), by_node.get(name, KeyCopy(name, 0))
-        frame.text(inner.x, y, state.glyph(scene.glyphs), state.role)
+        frame.text(inner.x, y, state.glyph(scene.glyphs), state.theme_role)
         frame.text(inner.x + 2, y, name, "title", bold=True)
         if name == scene.selected:
             frame.text(inner.x + 1, y, f"{SETS[scene.glyphs].here}{name}", "selection", bold=True)
-        frame.hit(inner.x, y, 5, 1, name)
+        frame.add_hitbox(inner.x, y, 5, 1, name)
         if not key:
             frame.text(inner.x + 6, y, view.nodes[name].process, "muted")
             continue
-        if versions:
+        if show_versions:
             role = fit(format_context(copy.held.context), 9) if copy.held else "", "accent"
         elif not masterless:
             role = "master" * (name in masters), "crown"

@@ -20,26 +20,30 @@ from talk.deck.model import (
     DeckError,
     Diagram,
     Hold,
-    Run,
     Say,
     Show,
     Sleep,
     Slide,
+    StyledRun,
     Wait,
     diagrams_of,
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
-from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, Verb
+from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, ActionSyntax
 from talk.stage.key_measures import LESSON_MEASURES
 from tui.commands import InvalidCommandError, parse_quorums
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 KEY_VERBS: Final = {
-    "write": Verb("write", "KEY VALUE NODE", 3, 3, "write a key through a node"),
-    "read": Verb("read", "KEY NODE", 2, 2, "read a key through a node"),
-    "increment": Verb("increment", "KEY NODE [ID]", 2, 3, "add 1 to a counter (simulator only)"),
-    "quorum": Verb("quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"),
+    "write": ActionSyntax("write", "KEY VALUE NODE", 3, 3, "write a key through a node"),
+    "read": ActionSyntax("read", "KEY NODE", 2, 2, "read a key through a node"),
+    "increment": ActionSyntax(
+        "increment", "KEY NODE [ID]", 2, 3, "add 1 to a counter (simulator only)"
+    ),
+    "quorum": ActionSyntax(
+        "quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"
+    ),
 }
 VIEWS: Final = ("cluster", "nodes", "ring", "matrix", "sequence", "events", "overlay")
 """The kinds of `live` block that a lesson can show."""
@@ -57,9 +61,9 @@ _REPLICA_MEASURES: Final = ("copies", "stores")
 class Choice(Struct, frozen=True):
     """One answer to a step's question."""
 
-    text: tuple[Run, ...]
+    text: tuple[StyledRun, ...]
     correct: bool
-    feedback: tuple[Run, ...] = ()
+    feedback: tuple[StyledRun, ...] = ()
     """The explanation for a reader who chose this answer."""
 
 
@@ -106,7 +110,7 @@ class LessonStep(Struct, frozen=True):
         return next((step.live for step in steps if isinstance(step, Show)), self.view)
 
     @property
-    def key(self) -> str:
+    def tracked_key(self) -> str:
         """The stored key that the step's diagram tracks, or an empty string if there is none."""
         views = (view for view in (self.result_diagram, self.view) if view is not None)
         return next((view.options["key"] for view in views if "key" in view.options), "")
@@ -150,7 +154,7 @@ class Lesson(Struct, frozen=True):
         return has_challenge or any(action.verb in _SIMULATOR_VERBS for action in self.actions)
 
     @property
-    def keys(self) -> frozenset[str]:
+    def accessed_keys(self) -> frozenset[str]:
         """The keys that the lesson reads or writes."""
         return frozenset(
             act.args[0] for act in self.actions if act.verb in KEY_VERBS.keys() - {"quorum"}
@@ -215,10 +219,10 @@ def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
         raise DeckError(path, slides[0].line, message)
     for slide in slides:
         _check_slide(slide, is_first=slide is slides[0])
-    _check_step_mode(slides)
+    _reject_waits_in_step_mode(slides)
     steps = tuple(map(_build_step, slides))
     for slide, step in zip(slides, steps, strict=True):
-        _check_key_operations(slide, step.key)
+        _check_key_operations(slide, step.tracked_key)
     slides[0] = replace(slides[0], need=replace(need, fresh=True))
     # The lesson reveals the text itself, so the director's next key press always starts the cue.
     deck = replace(deck, slides=tuple(replace(slide, steps=0) for slide in slides))
@@ -239,14 +243,14 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
         for step in cue.steps:
             if isinstance(step, Hold) or (isinstance(step, Act) and step.verb in ("play", BEAM)):
                 reject(step.line, "a lesson cannot use `hold`, `play` or `beam`")
-    _check_views(slide)
+    _check_diagrams(slide)
     for claim in slide.claims:
         is_rule = claim.when == "always" and any(cue.alias == SOLUTION for cue in slide.cues)
         if not slide.cues or not (claim.alias or is_rule) or claim.pair:
             reject(claim.line, "a claim needs a cue in its step, and must name it or use `at end`")
 
 
-def _check_step_mode(slides: list[Slide]) -> None:
+def _reject_waits_in_step_mode(slides: list[Slide]) -> None:
     """Reject a wait between `step` and `run`, which would never end because time stands still."""
     stepping = False
     for slide in slides:
@@ -257,7 +261,7 @@ def _check_step_mode(slides: list[Slide]) -> None:
                 raise DeckError(slide.path, step.line, "time stands still here; add `run` first")
 
 
-def _check_views(slide: Slide) -> None:
+def _check_diagrams(slide: Slide) -> None:
     for view in diagrams_of(slide):
         if view.kind not in VIEWS:
             message = f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}"
@@ -268,11 +272,11 @@ def _check_views(slide: Slide) -> None:
         raise DeckError(slide.path, view.line, message)
 
 
-def _check_key_operations(slide: Slide, followed_key: str) -> None:
+def _check_key_operations(slide: Slide, tracked_key: str) -> None:
     """Validate a slide's key requests and the conditions on its keys.
 
     Raise `DeckError` if a read or write doesn't name a node, or if a condition checks the replicas
-    of a key other than `followed_key`.
+    of a key other than `tracked_key`.
     """
     for step in slide.cue_steps(Act):
         if step.verb in KEY_VERBS and step.args[1 if step.verb == "increment" else -1] == MASTER:
@@ -286,7 +290,7 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
         predicate = condition.predicate
         if predicate is None or predicate.measure not in _REPLICA_MEASURES:
             continue
-        if (key := predicate.args[-1]) != followed_key:
+        if (key := predicate.args[-1]) != tracked_key:
             message = f"`{predicate.measure}` needs a view with key={key} in this step"
             raise DeckError(slide.path, condition.line, message)
 

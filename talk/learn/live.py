@@ -9,18 +9,25 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.config import ProfileName
+from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import FaultOrder
+from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act, ClusterSpec
 from talk.learn.app import TutorialApp
-from talk.learn.backends import NO_CLUSTER, LessonBackend, PacedLessonBackend, perform_key_action
+from talk.learn.backends import (
+    NO_CLUSTER,
+    LessonBackend,
+    RealTimeSimLessonBackend,
+    perform_key_action,
+)
 from talk.learn.lesson import KEY_VERBS, Lesson
 from talk.learn.progress import CompletedLessons
-from talk.stage.backend import ActResult, Progress
+from talk.stage.backend import ActionResult, ProgressSink
 from talk.stage.live import LiveBackend
-from tui.app import ignore_ctrl_z, leave_on_signal
+from tui.app import exit_on_signal, ignore_ctrl_z
 from tui.dashboard.app import SWITCH
 from tui.dashboard.key_inspector import read_replica
 from tui.draw.themes import AppearanceOptions
@@ -47,12 +54,12 @@ class LiveLessonBackend(LiveBackend):
             await self._wait_for_writes(demo, 1)
             await demo.workload.pause()
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         if act.verb in KEY_VERBS:
             return await perform_key_action(self, act)
         return await super().perform(act, progress)
 
-    async def send(self, operation: KeyOperation) -> KeyOperation:
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
         name = operation.node
         address = self._demo.http_addresses_by_node().get(name) if self._demo else None
         if address is None:
@@ -63,15 +70,15 @@ class LiveLessonBackend(LiveBackend):
         self.operations.append(result)
         return result
 
-    async def step(self, command: StepCommand) -> str:  # noqa: ARG002
+    async def step_and_describe(self, command: StepCommand) -> ActionSummary:  # noqa: ARG002
         raise LabError(f"real nodes have no step mode; run {PROGRAM} learn --sim")
 
-    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
         if self._demo is None:
             raise LabError(NO_CLUSTER)
         return await self._demo.inject(fault, *nodes)
 
-    async def copies(self, key: str) -> tuple[KeyCopy, ...]:
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:
             return ()
         addresses = demo.http_addresses_by_node()
@@ -81,22 +88,22 @@ class LiveLessonBackend(LiveBackend):
                 return KeyCopy(name, 0, error="not running")
             return await read_replica(name, addresses[name], key)
 
-        return tuple(await asyncio.gather(*map(query, demo.names())))
+        return tuple(await asyncio.gather(*map(query, demo.node_names())))
 
     def exited_nodes(self) -> frozenset[NodeId]:
         if (demo := self._demo) is None:
             return frozenset()
-        return frozenset(name for name in demo.names() if not demo.lab.is_running(name))
+        return frozenset(name for name in demo.node_names() if not demo.lab.is_running(name))
 
 
 async def run_lessons(
     lessons: Sequence[Lesson],
-    first: Lesson | None,
+    first_lesson: Lesson | None,
     appearance: AppearanceOptions,
     seed: int,
     *,
     simulated: bool = False,
-) -> int:
+) -> ExitStatus:
     """Run the tutorial in the terminal, on real or simulated nodes, and return the exit status.
 
     Return `SWITCH` if the user switched to the demo.
@@ -105,10 +112,10 @@ async def run_lessons(
         os.environ.pop(name, None)
 
     def new_backend() -> LessonBackend:
-        return PacedLessonBackend(seed) if simulated else LiveLessonBackend(seed)
+        return RealTimeSimLessonBackend(seed) if simulated else LiveLessonBackend(seed)
 
-    app = TutorialApp(lessons, first, new_backend, CompletedLessons(), appearance)
-    leave_on_signal(app.leave)
+    app = TutorialApp(lessons, first_lesson, new_backend, CompletedLessons(), appearance)
+    exit_on_signal(app.leave)
     try:
         status = await app.run_async()
     finally:

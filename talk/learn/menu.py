@@ -39,14 +39,14 @@ class LessonMenu:
         self.highlighted = 0
         self._typed = 0
         """The number that the latest run of digits selected, or 0 after any other input."""
-        self.highlight_unfinished()
+        self.highlight_next_unfinished()
 
     @property
     def lesson(self) -> Lesson:
         """The highlighted lesson."""
         return self.lessons[self.highlighted]
 
-    def highlight_unfinished(self, start: int = 0) -> None:
+    def highlight_next_unfinished(self, start: int = 0) -> None:
         """Highlight the first unfinished lesson, searching from the index `start`."""
         indexes = [*range(start, len(self.lessons)), *range(start)]
         unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
@@ -63,7 +63,7 @@ class LessonMenu:
             if number <= len(self.lessons):
                 self.highlighted, self._typed = number - 1, number
 
-    def handle_click(self, target: object) -> bool:
+    def try_handle_click(self, target: object) -> bool:
         if not isinstance(target, str) or not target.startswith(LESSON_TARGET):
             return False
         self.highlighted, self._typed = int(target.removeprefix(LESSON_TARGET)), 0
@@ -124,20 +124,20 @@ def paint_menu(frame: Frame, area: Box, menu: LessonMenu, prompt: str) -> None:
         line = Box(title_x, top, inner.right - title_x, 1)
         is_complete = lesson.progress_id in completed
         _paint_row(sheet, line, terms_x, lesson, index == selected, is_complete)
-        frame.hit(box.x, box.y + top, box.width, 1, f"{LESSON_TARGET}{index}")
+        frame.add_hitbox(box.x, box.y + top, box.width, 1, f"{LESSON_TARGET}{index}")
     x = paint_badge(sheet, inner.x, inner.bottom - 1, "enter", "accent")
     sheet.text(x + 1, inner.bottom - 1, fit(prompt, inner.right - x - 1), "title")
     paste_popup(frame, sheet, box)
 
 
 def _paint_row(
-    sheet: Frame, line: Box, terms_x: int, lesson: Lesson, selected: bool, completed: bool
+    popup: Frame, line: Box, topics_x: int, lesson: Lesson, selected: bool, completed: bool
 ) -> None:
     bg = "done.bg" if selected else ""
-    sheet.text(line.x, line.y, ("▸" if selected else "").ljust(line.width), "title", bg=bg)
-    sheet.text(line.x + 2, line.y, "✓" if completed else "", "good", bg=bg)
-    sheet.text(line.x + 3, line.y, f"{lesson.number:>2}", "accent", bg=bg, bold=True)
+    popup.text(line.x, line.y, ("▸" if selected else "").ljust(line.width), "title", bg=bg)
+    popup.text(line.x + 2, line.y, "✓" if completed else "", "good", bg=bg)
+    popup.text(line.x + 3, line.y, f"{lesson.number:>2}", "accent", bg=bg, bold=True)
     title = fit(lesson.title, line.width - 6)
-    sheet.text(line.x + 6, line.y, title, "title", bg=bg, bold=selected)
-    if terms_x + text_width(lesson.terms) <= line.right:
-        sheet.text(terms_x, line.y, lesson.terms, "title" if selected else "muted", bg=bg)
+    popup.text(line.x + 6, line.y, title, "title", bg=bg, bold=selected)
+    if topics_x + text_width(lesson.terms) <= line.right:
+        popup.text(topics_x, line.y, lesson.terms, "title" if selected else "muted", bg=bg)

@@ -35,13 +35,13 @@ class CompletedLessons:
         """`on_saved` is called after the file was written, for a caller that must copy it elsewhere."""
         self._on_saved = on_saved
         self._path = path or _default_path()
-        self.names = self._read()
+        self.names = self._read_names()
 
     def reload(self) -> None:
         """Add the lessons that another tutorial has completed since the file was read."""
-        self.names |= self._read()
+        self.names |= self._read_names()
 
-    def _read(self) -> frozenset[str]:
+    def _read_names(self) -> frozenset[str]:
         if self._path is None:
             return frozenset()
         with suppress(OSError, ValueError):

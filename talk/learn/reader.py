@@ -13,7 +13,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import FaultOrder
+from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
@@ -32,13 +33,13 @@ _POLL_S: Final = 0.05
 class LessonUserActions:
     """The dashboard's fault injector, key store and step source during a lesson."""
 
-    def __init__(self, session: Callable[[], LessonSession | None]) -> None:
-        self._session = session
+    def __init__(self, get_session: Callable[[], LessonSession | None]) -> None:
+        self._session = get_session
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        session = self._ready_session()
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> ActionSummary:
+        session = self._require_ready_session()
         members = session.performance.view.nodes
-        if self._start_cue(session, lambda act: is_same_fault(act, order, nodes, members)):
+        if self._try_start_cue(session, lambda act: is_same_fault(act, order, nodes, members)):
             return ""
         message = await session.backend.inject(order, *nodes)
         session.state.record_unplanned_change(f"You changed the cluster: {message.rstrip('.')}.")
@@ -49,19 +50,19 @@ class LessonUserActions:
         session = self._session()
         return session.backend.stepping if session and session.state.phase != "preparing" else None
 
-    async def step(self, command: StepCommand) -> str:
-        session = self._ready_session()
-        if self._start_cue(session, lambda act: is_same_step(act, command)):
+    async def step_and_describe(self, command: StepCommand) -> ActionSummary:
+        session = self._require_ready_session()
+        if self._try_start_cue(session, lambda act: is_same_step(act, command)):
             return ""
-        message = await session.backend.step(command)
+        message = await session.backend.step_and_describe(command)
         session.state.record_unplanned_change(message)
         session.tick()  # The dashboard needs the facts of a step before it shows the next one.
         return message
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:  # noqa: ARG002
         try:
-            session = self._ready_session()
-            started = self._start_cue(session, lambda act: is_same_operation(act, operation))
+            session = self._require_ready_session()
+            started = self._try_start_cue(session, lambda act: is_same_operation(act, operation))
         except _RejectedError as error:
             return replace(operation, outcome="failed", detail=error.reason)
         state = session.state
@@ -77,27 +78,27 @@ class LessonUserActions:
             )
         if session.backend.stepping is not None:  # The request's messages join the waiting ones.
             state.record_unplanned_change(describe_operation(operation))
-        result = await session.backend.send(operation)
-        if operation.kind == "put" and operation.key in state.lesson.keys:
+        result = await session.backend.send_operation(operation)
+        if operation.kind == "put" and operation.key in state.lesson.accessed_keys:
             state.record_unplanned_change(describe_operation(result))
         return result
 
     async def read_replicas(self, key: str, nodes: tuple[NodeId, ...]) -> tuple[KeyCopy, ...]:
         """Return the rows of the Keys tab. A quorum read could repair what a lesson wants to show."""
         session = self._session()
-        copies = await session.backend.copies(key) if session is not None else ()
+        copies = await session.backend.read_replicas(key) if session is not None else ()
         return tuple(copy for copy in copies if copy.node in nodes)
 
     async def stop(self) -> None:
         """Do nothing, because the app stops the session."""
 
-    def _ready_session(self) -> LessonSession:
+    def _require_ready_session(self) -> LessonSession:
         session = self._session()
         if session is None or session.state.phase != "ready":
             raise _RejectedError(BUSY)
         return session
 
-    def _start_cue(self, session: LessonSession, matches: Callable[[Act], bool]) -> bool:
+    def _try_start_cue(self, session: LessonSession, matches: Callable[[Act], bool]) -> bool:
         """Start the current step's cue if its first action matches the user's action.
 
         Return whether the cue was started.

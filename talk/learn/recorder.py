@@ -13,19 +13,19 @@ from talk.learn.screen import (
     OVERLAY_LOOP_US,
     StepDiagram,
     displayed_diagram,
-    looped_playback,
+    looped_animation_data,
     paint_step_diagram,
 )
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
-from tui.draw.frame import Button, Frame, ink_at
+from tui.draw.frame import Button, Frame, style_by_id
 from tui.draw.panel import Box
 from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
-from tui.screens.chrome.verdict_bar import paint_verdict
+from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
 from tui.view.stepping import StepView
 
@@ -39,12 +39,14 @@ ClipFrame = dict[str, list[int]]
 """One frame in each size, as indexes into `FrameRowStore.rows`."""
 
 
-def _erase_tab_digits(frame: Frame) -> None:
+def _erase_tab_shortcuts(frame: Frame) -> None:
     """Remove the shortcut digit from each panel's title, because the page has no tabs."""
     titles = {Button(tab): digit for tab, digit in TAB_DIGITS.items()}
     for hit in frame.hits:
-        if isinstance(hit.target, Button) and frame.row(hit.y)[hit.x + 1] == titles.get(hit.target):
-            frame.text(hit.x, hit.y, "──", ink_at(frame.inks[hit.y][hit.x - 1]).fg)
+        if isinstance(hit.target, Button) and frame.row_cells(hit.y)[hit.x + 1] == titles.get(
+            hit.target
+        ):
+            frame.text(hit.x, hit.y, "──", style_by_id(frame.inks[hit.y][hit.x - 1]).fg)
 
 
 class FrameRowStore:
@@ -55,7 +57,7 @@ class FrameRowStore:
         self._indexes: dict[tuple[str, tuple[int, ...]], int] = {}
         self._theme = Theme("truecolor")
 
-    def add(self, scene: Scene, picture: StepDiagram) -> ClipFrame:
+    def render_and_store(self, scene: Scene, diagram: StepDiagram) -> ClipFrame:
         """Render a picture at each size in `SIZES`, and store the resulting rows.
 
         Return the row indexes for each size.
@@ -63,16 +65,16 @@ class FrameRowStore:
         clip_frame: ClipFrame = {}
         for name, (width, height) in SIZES.items():
             frame, top = Frame(width, height + 1), 1
-            if picture.view.kind != "overlay":
-                paint_verdict(frame, scene, "home", None, "")
+            if diagram.view.kind != "overlay":
+                paint_health_summary(frame, scene, "home", None, "")
                 top = 2
-            paint_step_diagram(frame, scene, Box(0, top, width, height + 1 - top), picture)
-            _erase_tab_digits(frame)
-            clip_frame[name] = [self._row_index(frame, y) for y in range(1, height + 1)]
+            paint_step_diagram(frame, scene, Box(0, top, width, height + 1 - top), diagram)
+            _erase_tab_shortcuts(frame)
+            clip_frame[name] = [self._intern_row(frame, y) for y in range(1, height + 1)]
         return clip_frame
 
-    def _row_index(self, frame: Frame, y: int) -> int:
-        key = ("".join(frame.row(y)), tuple(frame.inks[y]))
+    def _intern_row(self, frame: Frame, y: int) -> int:
+        key = ("".join(frame.row_cells(y)), tuple(frame.inks[y]))
         if key not in self._indexes:
             self._indexes[key] = len(self.rows)
             self.rows.append(
@@ -89,11 +91,11 @@ class RecordedLesson(NamedTuple):
 
 
 async def record_lesson(
-    lesson: Lesson, backend: LessonBackend, library: FrameRowStore, seed: int
+    lesson: Lesson, backend: LessonBackend, row_store: FrameRowStore, seed: int
 ) -> RecordedLesson:
     player = AnimationPlayer(seed)
-    player.begin(lesson.deck)
-    film, _ = await player.results()
+    player.start_simulations(lesson.deck)
+    film, _ = await player.wait_for_simulations()
     clips: dict[tuple[int, bool], list[ClipFrame]] = {}
     selection, due = EMPTY_SELECTION, 0
     position: object = None
@@ -101,7 +103,9 @@ async def record_lesson(
     def frames_of(view: Diagram, scene: Scene, session: LessonSession) -> list[ClipFrame]:
         positions = range(0, OVERLAY_LOOP_US, FRAME_US) if view.kind == "overlay" else (0,)
         return [
-            library.add(scene, StepDiagram(view, session.copies, looped_playback(film, position)))
+            row_store.render_and_store(
+                scene, StepDiagram(view, session.copies, looped_animation_data(film, position))
+            )
             for position in positions
         ]
 
@@ -130,5 +134,5 @@ async def record_lesson(
             )
             clip += frames_of(view, scene, session)
 
-    state = await run_lesson(lesson, backend, reading_us=READING_US, on_tick=record)
+    state = await run_lesson(lesson, backend, page_delay_us=READING_US, on_tick=record)
     return RecordedLesson(state, clips)

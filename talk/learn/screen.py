@@ -18,14 +18,14 @@ from talk.deck.model import Diagram
 from talk.learn.card import PageCount, full_card_height, paint_card
 from talk.learn.hashing_panels import (
     WIDE_PANELS,
-    paint_address_panel,
     paint_hashing_panel,
+    paint_key_hash_panel,
 )
 from talk.learn.key_panel import paint_key_panel
 from talk.learn.state import LessonState
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
-from tui.draw.frame import Button, Frame, Ink, ink_index
+from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
 from tui.scene import Scene
@@ -44,7 +44,7 @@ from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.sheets.sheet import centered_box
-from tui.screens.stepping.screen import paint_banner, paint_compact
+from tui.screens.stepping.screen import paint_banner, paint_compact_layout
 from tui.screens.stepping.sequence import paint_sequence
 from tui.view.key_inspection import KeyCopy
 
@@ -70,7 +70,7 @@ class StepDiagram(NamedTuple):
     playing: DiagramData
 
 
-def looped_playback(traces: tuple[BroadcastTrace, ...], position_us: int) -> DiagramData:
+def looped_animation_data(traces: tuple[BroadcastTrace, ...], position_us: int) -> DiagramData:
     """Return the playback state of the overlay animation at `position_us`.
 
     The animation loops, because the user might start watching it at any time.
@@ -89,7 +89,7 @@ def paint_lesson(
     state: LessonState,
     picture: StepDiagram | None,
     page: int = 0,
-    activity: str = "",
+    status_text: str = "",
 ) -> tuple[Frame, PageCount]:
     """Render the lesson screen without its footer.
 
@@ -106,7 +106,7 @@ def paint_lesson(
         and body.height >= _LARGE.height
         and not _fills_width(picture.view)
     ):
-        rows = panel_rows(scene, picture.view)
+        rows = panel_height(scene, picture.view)
         if picture.view.options.get("with") == "stages":
             body, recovery = body.split_bottom(_RECOVERY_ROWS)
             paint_recovery_panel(frame, quiet, recovery)
@@ -124,14 +124,14 @@ def paint_lesson(
     if scene.stepping is not None:
         paint_banner(frame, scene.stepping)
     typed = scene.typing.text if scene.typing is not None else ""
-    return frame, paint_card(frame, card, state, page, activity, typed, scene.selected)
+    return frame, paint_card(frame, card, state, page, status_text, typed, scene.selected)
 
 
 def _fills_width(diagram: Diagram) -> bool:
     return diagram.kind == "overlay" or diagram.options.get("panel") in (*WIDE_PANELS, "steps")
 
 
-def panel_rows(scene: Scene, diagram: Diagram) -> int:
+def panel_height(scene: Scene, diagram: Diagram) -> int:
     return _PANEL_ROWS.get(
         diagram.kind, min(len(scene.view.nodes), 8) + 2 + (diagram.kind != "cluster")
     )
@@ -153,23 +153,23 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
         if box.width >= _LARGE.width:
             sequence, box = box.split_left(box.width - _SIDE_BY_SIDE_WIDTH)
             paint_sequence(frame, scene, steps, sequence)
-        paint_compact(frame, replace(scene, stepping=steps), box)
+        paint_compact_layout(frame, replace(scene, stepping=steps), box)
         return
     if box.width >= _SIDE_BY_SIDE_WIDTH:
         ring, panel = box.split_left(min(box.width * 19 // 40, 2 * box.height + 14))
-        rows = panel_rows(scene, picture.view)
+        rows = panel_height(scene, picture.view)
         if panel.height - rows >= _MESSAGES_ROWS and picture.view.kind != "sequence":
             panel, messages = panel.split_top(rows)
             paint_messages_panel(frame, scene, messages)
     else:
-        ring, panel = box.split_bottom(panel_rows(scene, picture.view))
+        ring, panel = box.split_bottom(panel_height(scene, picture.view))
     if ring.height >= 9:
         _paint_ring(frame, scene, ring, picture.view)
     _paint_step_panel(frame, scene, panel if ring.height >= 9 else box, picture)
 
 
-def _paint_ring(frame: Frame, scene: Scene, box: Box, view: Diagram) -> None:
-    paint_cluster_panel(frame, replace(scene, compared_key=view.options.get("beside", "")), box)
+def _paint_ring(frame: Frame, scene: Scene, box: Box, diagram: Diagram) -> None:
+    paint_cluster_panel(frame, replace(scene, compared_key=diagram.options.get("beside", "")), box)
 
 
 def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram) -> None:
@@ -177,9 +177,11 @@ def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram
     match picture.view.kind:
         case "cluster":
             versions = picture.view.options.get("panel") == "versions"
-            paint_key_panel(frame, scene, box, key, picture.copies.get(key, ()), versions=versions)
+            paint_key_panel(
+                frame, scene, box, key, picture.copies.get(key, ()), show_versions=versions
+            )
         case "ring" if picture.view.options.get("panel") == "address":
-            paint_address_panel(frame, scene, box, picture.view.options)
+            paint_key_hash_panel(frame, scene, box, picture.view.options)
         case "ring":
             paint_lookup_panel(frame, scene, box, highlighted_location(scene))
         case "matrix":
@@ -194,7 +196,7 @@ def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram
 
 def dim_frame(frame: Frame) -> Frame:
     """Dim a frame in place and remove its click targets, so that a panel can be drawn over it."""
-    frame.inks = [[ink_index(Ink("rule"))] * frame.width for _ in range(frame.height)]
+    frame.inks = [[intern_style(CellStyle("rule"))] * frame.width for _ in range(frame.height)]
     frame.hits = []
     return frame
 
@@ -216,7 +218,7 @@ def paint_lesson_footer(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -
         if action in scene.unsupported or x + len(cap) + len(label) + 1 >= frame.width:
             continue
         if action is not None:
-            frame.hit(x, y, len(cap) + len(label) + 1, 1, Button(action))
+            frame.add_hitbox(x, y, len(cap) + len(label) + 1, 1, Button(action))
         x = frame.text(x, y, cap, "accent", bg=BAR, bold=True)
         x = frame.text(x, y, f" {label}", "muted", bg=BAR) + 2
 
@@ -228,8 +230,8 @@ def paint_return_hint(frame: Frame) -> None:
     """
     label, y = " esc back to the lesson ", frame.height - 1
     x = frame.width - len(label)
-    gap = max(0, "".join(frame.row(y)).rfind("  ", 0, x + 1))
+    gap = max(0, "".join(frame.row_cells(y)).rfind("  ", 0, x + 1))
     frame.text(gap, y, " " * (x - gap), bg=BAR)
     frame.text(x, y, label, "badge", bg="accent", bold=True)
     frame.hits = [hit for hit in frame.hits if hit.y != y or hit.x < gap]
-    frame.hit(x, y, len(label), 1, Button("home"))
+    frame.add_hitbox(x, y, len(label), 1, Button("home"))

@@ -1,4 +1,4 @@
-"""One run of a lesson, which connects the reader's position to a talk's `Performance`."""
+"""One run of a lesson, which connects the reader's position to a talk's `RunningTalk`."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND
-from cluster.experiments.pairs.model import PairRecord
+from cluster.config import MS, SECOND, TimeUs
+from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
@@ -17,9 +17,9 @@ from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.state import LessonState, StepOutcome
 from talk.stage.claims import ClaimResult, describe_predicate, is_met
-from talk.stage.evidence import KeyEvidence
-from talk.stage.performance import Performance, SlideOutcome
-from tui.status.details.stale_reads import annotate_operation
+from talk.stage.evidence import KeyActivity
+from talk.stage.performance import RunningTalk, SlideOutcome
+from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.agreement import live_observers
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums
@@ -35,7 +35,7 @@ SETTLE_US: Final = 10 * SECOND
 """Maximum time in microseconds to wait for the initial transfers of a new cluster."""
 
 
-def _current_state(result: ClaimResult) -> ClaimResult:
+def _mark_passed_if_met(result: ClaimResult) -> ClaimResult:
     """Return a claim as held if it is undecided but true at this moment."""
     predicate, measured = result.claim.predicate, result.measured
     is_true = result.state == "pending" and predicate and measured and is_met(predicate, measured)
@@ -43,22 +43,22 @@ def _current_state(result: ClaimResult) -> ClaimResult:
 
 
 class FactForwarder:
-    """A listener that forwards the cluster's events from a `Performance` to callbacks."""
+    """A listener that forwards the cluster's events from a `RunningTalk` to callbacks."""
 
     def __init__(
         self, on_facts: Callable[[Sequence[Fact]], None], on_new_cluster: Callable[[], None]
     ) -> None:
         self._on_facts, self._on_new_cluster = on_facts, on_new_cluster
 
-    def renewed(self, now: int, label: str) -> None:  # noqa: ARG002
+    def renewed(self, now: TimeUs, label: str) -> None:  # noqa: ARG002
         self._on_new_cluster()
 
-    def folded(self, facts: Sequence[Fact], now: int) -> None:  # noqa: ARG002
+    def folded(self, facts: Sequence[Fact], now: TimeUs) -> None:  # noqa: ARG002
         self._on_facts(facts)
 
-    def marked(self, label: str, now: int) -> None: ...
+    def marked(self, label: str, now: TimeUs) -> None: ...
 
-    def played(self, record: PairRecord) -> None: ...
+    def played(self, record: ExperimentRecord) -> None: ...
 
     def left(self, outcome: SlideOutcome) -> None: ...
 
@@ -75,7 +75,7 @@ class LessonSession:
     ) -> None:
         self.state = LessonState(lesson)
         self.backend = backend
-        self.performance = Performance(lesson.deck, backend, unattended=True)
+        self.performance = RunningTalk(lesson.deck, backend, unattended=True)
         # With eager tasks, a simulated cluster starts before this returns.
         if listener is not None:
             self.performance.listeners.append(listener)
@@ -130,7 +130,7 @@ class LessonSession:
                 self._enter_step(state.current)
 
     def _rebuild_cluster(self) -> None:
-        self.state.begin_rebuild()
+        self.state.begin_cluster_rebuild()
         self.is_starting, self._settle_by = True, None
         self.backend.operations.clear()
         self.backend.quorums = Quorums()
@@ -144,8 +144,8 @@ class LessonSession:
         performance, state = self.performance, self.state
         self._mark_stale_reads()
         if performance.slide_claims is not None:
-            keys = KeyEvidence(self.operations, self.copies, self.backend.stepping)
-            performance.slide_claims.observe_keys(keys)
+            keys = KeyActivity(self.operations, self.copies, self.backend.stepping)
+            performance.slide_claims.set_key_state(keys)
         performance.tick()
         if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
             self.copies = {}
@@ -154,15 +154,15 @@ class LessonSession:
         self._poll_key_replicas()
         self._detect_node_exits()
         if state.phase == "preparing":
-            self._continue_rebuild()
+            self._continue_cluster_rebuild()
         elif state.phase == "running" and (outcome := self._current_step_outcome()) is not None:
             state.end_action(outcome)
         elif state.has_open_challenge:
-            self._judge_challenge()
+            self._check_challenge_goals()
 
-    def _judge_challenge(self) -> None:
+    def _check_challenge_goals(self) -> None:
         """End the challenge as soon as all of its claims are true together."""
-        self.state.goals = goals = tuple(map(_current_state, self.performance.claim_results))
+        self.state.goals = goals = tuple(map(_mark_passed_if_met, self.performance.claim_results))
         self.state.latest_operation = next(reversed(self.operations), None)
         if all(goal.state == "held" for goal in goals):
             self.state.end_action(StepOutcome(goals, self.operations[-1:]))
@@ -170,7 +170,7 @@ class LessonSession:
     def _mark_stale_reads(self) -> None:
         log = self.backend.operations
         for index in range(self._annotated, len(log)):
-            log[index] = annotate_operation(log[index], log[:index], self.performance.view)
+            log[index] = annotate_stale_read(log[index], log[:index], self.performance.view)
         self._annotated = len(log)
 
     def _detect_node_exits(self) -> None:
@@ -202,7 +202,7 @@ class LessonSession:
         all_report = len(live_observers(nodes, now)) == len(nodes) > 0
         return all_report and not any(node.filling for node in nodes.values())
 
-    def _continue_rebuild(self) -> None:
+    def _continue_cluster_rebuild(self) -> None:
         """Continue rebuilding the cluster by replaying the actions that the user has completed.
 
         The rebuild ends when the cluster reaches the user's current step.
@@ -210,14 +210,14 @@ class LessonSession:
         director, state = self.performance.director, self.state
         run = director.runs[0] if director.runs and director.place in state.outcomes else None
         if director.prepare_error:
-            state.end_rebuild(director.prepare_error)
+            state.end_cluster_rebuild(director.prepare_error)
         elif run is not None and not run.has_ended:
             if run.state == "pending":
                 self.performance.step_forward()
         elif director.place < state.current:
             self._enter_step(director.place + 1)
         else:
-            state.end_rebuild()
+            state.end_cluster_rebuild()
 
     def _current_step_outcome(self) -> StepOutcome | None:
         """Return the result of the running step, or None if it isn't known yet."""
@@ -226,7 +226,7 @@ class LessonSession:
             return None
         now = self.backend.now
         if self.backend.stepping is not None:
-            return self._outcome_while_time_stands(run.message if run.state == "failed" else "")
+            return self._outcome_in_step_mode(run.message if run.state == "failed" else "")
         waiting = now < run.ended + UNKNOWN_US * self.backend.stretch
         for result in results:
             if result.state in ("pending", "unknown") and (waiting or now <= result.deadline):
@@ -236,7 +236,7 @@ class LessonSession:
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
         return StepOutcome(results, self.operations, error)
 
-    def _outcome_while_time_stands(self, error: str) -> StepOutcome | None:
+    def _outcome_in_step_mode(self, error: str) -> StepOutcome | None:
         """Decide the claims of a step that ends in step mode, once its replicas have been polled."""
         performance = self.performance
         self._still_ticks += 1
@@ -247,18 +247,18 @@ class LessonSession:
 
     def _poll_key_replicas(self) -> None:
         index = self.performance.director.place if self.state.phase != "ready" else self.state.shown
-        key, now = self.state.lesson.steps[index].key, self.backend.now
+        key, now = self.state.lesson.steps[index].tracked_key, self.backend.now
         if not key or (self._poll is not None and not self._poll.done()):
             return
 
         async def poll() -> None:
-            self.copies = {key: await self.backend.copies(key)}
+            self.copies = {key: await self.backend.read_replicas(key)}
 
         is_due = abs(now - self._polled_at) >= POLL_US or self.backend.stepping is not None
         if key not in self.copies or is_due:
             self._polled_at, self._poll = now, asyncio.create_task(poll())
 
-    async def pass_time(self) -> None:
+    async def advance_one_tick(self) -> None:
         """Let one tick of cluster time pass."""
         await self.backend.pass_time(TICK_US)
         await asyncio.sleep(0)  # A simulation never suspends, but the cue's tasks have to run.

@@ -19,7 +19,7 @@ from tui.view.key_operation import KeyOperation
 
 IsNewStep = bool
 Phase = Literal["preparing", "ready", "running", "failed"]
-Next = Literal["wait", "choose", "act", "rebuild", "reveal", "advance", "finish"]
+NextLessonAction = Literal["wait", "choose", "act", "rebuild", "reveal", "advance", "finish"]
 """What has to happen before the reader sees the next page."""
 
 
@@ -80,7 +80,7 @@ class LessonState:
         return any(step.cue is not None and index not in self.outcomes for index, step in remaining)
 
     @property
-    def next_action(self) -> Next:
+    def next_action(self) -> NextLessonAction:
         if self.phase in ("preparing", "running"):
             return "wait"
         if self.phase == "failed" or self.detour:
@@ -104,7 +104,7 @@ class LessonState:
         return self.is_awaiting_user and self.step.is_challenge and not self.detour
 
     @property
-    def has_broken_rule(self) -> bool:
+    def has_failed_challenge(self) -> bool:
         """Whether the open challenge can no longer be solved on this cluster."""
         return self.has_open_challenge and any(goal.state == "broken" for goal in self.goals)
 
@@ -152,8 +152,8 @@ class LessonState:
         if self.has_actions_left and not self.has_open_challenge:
             self.detour = description
 
-    def begin_rebuild(self) -> None:
+    def begin_cluster_rebuild(self) -> None:
         self.phase, self.detour, self.error = "preparing", "", ""
 
-    def end_rebuild(self, error: str = "") -> None:
+    def end_cluster_rebuild(self, error: str = "") -> None:
         self.phase, self.error = "failed" if error else "ready", error

@@ -14,13 +14,13 @@ from talk.deck.vocabulary import MESH
 
 if TYPE_CHECKING:
     from cluster.experiments.overlay.traces import BroadcastTrace
-    from cluster.experiments.pairs.overload import FloodSeries
+    from cluster.experiments.pairs.overload import QueueTimeSeries
 
 
 WORK_S: Final = 120
 """CPU time limit for one simulation, in seconds."""
-Film: TypeAlias = "tuple[BroadcastTrace, ...]"
-Flood: TypeAlias = "tuple[FloodSeries, ...]"
+BroadcastTraces: TypeAlias = "tuple[BroadcastTrace, ...]"
+QueueHistories: TypeAlias = "tuple[QueueTimeSeries, ...]"
 Played = TypeVar("Played")
 
 
@@ -28,7 +28,7 @@ class AnimationError(Exception):
     """The simulation for an animation failed."""
 
 
-async def simulate_overlay(seed: int) -> Film:
+async def simulate_overlay(seed: int) -> BroadcastTraces:
     """Simulate the overlay broadcasts in a worker process. Raise `AnimationError` on failure."""
     from cluster.experiments.overlay.traces import BroadcastTrace
 
@@ -37,12 +37,12 @@ async def simulate_overlay(seed: int) -> Film:
     )
 
 
-async def simulate_pipelines(seed: int) -> Flood:
+async def simulate_pipelines(seed: int) -> QueueHistories:
     """Simulate the three overloaded pipelines in a worker process. Raise `AnimationError` on failure."""
-    from cluster.experiments.pairs.overload import FloodSeries
+    from cluster.experiments.pairs.overload import QueueTimeSeries
 
     return await _run_in_worker(
-        "pairs.overload:measure_queue_series", tuple[FloodSeries, ...], seed, "pipelines"
+        "pairs.overload:measure_queue_series", tuple[QueueTimeSeries, ...], seed, "pipelines"
     )
 
 
@@ -76,8 +76,8 @@ class AnimationPlayer:
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
-        self.flood: Flood = ()
-        self.film: Film = ()
+        self.flood: QueueHistories = ()
+        self.film: BroadcastTraces = ()
         self.error_message = ""
         """The error from a failed simulation, or an empty string."""
         self._task: asyncio.Task[None] | None = None
@@ -85,7 +85,7 @@ class AnimationPlayer:
         self._shown_us = 0
         self._updated_s = 0.0
 
-    def begin(self, deck: Deck) -> None:
+    def start_simulations(self, deck: Deck) -> None:
         """Start computing the animations that the deck uses in the background."""
         kinds = {live.kind for slide in deck.slides for live in diagrams_of(slide)}
         if kinds & {KIND, FLOOD} and self._task is None:
@@ -103,13 +103,13 @@ class AnimationPlayer:
         except AnimationError as error:
             self.error_message = str(error)
 
-    async def results(self) -> tuple[Film, Flood]:
+    async def wait_for_simulations(self) -> tuple[BroadcastTraces, QueueHistories]:
         """Wait for the simulations, and return the overlay and pipeline data."""
         if self._task is not None:
             await self._task
         return self.film, self.flood
 
-    def playback_us(self, diagram: Diagram | None, now_s: float, *, frozen: bool) -> int:
+    def update_position_us(self, diagram: Diagram | None, now_s: float, *, frozen: bool) -> int:
         """Update and return the playback position in microseconds. The stage calls this on every
         repaint.
         """

@@ -18,7 +18,7 @@ OUTAGE_MIN_US: Final = SECOND // 2
 NO_WORKLOAD: Final = "no player has answered yet"
 
 
-class _Figure(NamedTuple):
+class _Statistic(NamedTuple):
     value: str
     unit: str
     captions: tuple[str, ...]
@@ -38,24 +38,26 @@ def current_outage_us(scene: Scene) -> int:
     return 0 if refused_at is None else scene.now - refused_at
 
 
-def _workload_totals(scene: Scene) -> list[_Figure]:
+def _workload_totals(scene: Scene) -> list[_Statistic]:
     """Return the workload's totals since the cluster started."""
     load = scene.view.load
     if load is None:
         return []
     refused = load.failed + load.maybe
     figures = [
-        _Figure(f"{load.acknowledged:,}", "", ("acknowledged",), "good"),
-        _Figure(f"{refused:,}", "", ("refused or timed out", "failed"), "warn" if refused else "faint"),
+        _Statistic(f"{load.acknowledged:,}", "", ("acknowledged",), "good"),
+        _Statistic(f"{refused:,}", "", ("refused or timed out", "failed"), "warn" if refused else "faint"),
     ]  # fmt: skip
     if load.unreadable >= 0:
         role = "bad" if load.unreadable else "good"
-        figures.append(_Figure(f"{load.unreadable:,}", "", ("lost",), role))
+        figures.append(_Statistic(f"{load.unreadable:,}", "", ("lost",), role))
     if (outage_us := current_outage_us(scene)) >= OUTAGE_MIN_US:
         captions = ("without an answer", "outage")
-        return [*figures, _Figure(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
+        return [*figures, _Statistic(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
     if load.outage_us >= OUTAGE_MIN_US:
-        figures.append(_Figure(f"{load.outage_us / SECOND:.1f}", "s", ("longest outage",), "warn"))
+        figures.append(
+            _Statistic(f"{load.outage_us / SECOND:.1f}", "s", ("longest outage",), "warn")
+        )
     return figures
 
 
@@ -67,7 +69,7 @@ def paint_workload_totals(scene: Scene, width: int, height: int) -> Frame:
         paint_centred(frame, Box(0, 0, width, height), height // 2, NO_WORKLOAD, "muted")
         return frame
     column_width = width // len(figures)
-    digits = _large_digits(scene, figures, column_width - 4, height - 1)
+    digits = _render_large_digits(scene, figures, column_width - 4, height - 1)
     if not digits:
         paint_legend(frame, height // 2, _one_line_summary(figures, width))
         return frame
@@ -82,11 +84,13 @@ def paint_workload_totals(scene: Scene, width: int, height: int) -> Frame:
         frame.text(x + len(rows[0]) + 1, box.bottom - 1, figure.unit, figure.role, bold=True)
         caption = first_fitting(figure.captions, box.width - 2)
         paint_centred(frame, box, box.bottom + gap, caption, figure.role, bold=True)
-        frame.add_large_text(f"{figure.value} {figure.unit}".strip())
+        frame.add_alt_text(f"{figure.value} {figure.unit}".strip())
     return frame
 
 
-def _large_digits(scene: Scene, figures: list[_Figure], width: int, height: int) -> list[list[str]]:
+def _render_large_digits(
+    scene: Scene, figures: list[_Statistic], width: int, height: int
+) -> list[list[str]]:
     """Render all figures in large digits, using the largest size at which they all fit.
 
     Return an empty list if they don't fit.
@@ -98,8 +102,8 @@ def _large_digits(scene: Scene, figures: list[_Figure], width: int, height: int)
     return []
 
 
-def _one_line_summary(figures: list[_Figure], width: int) -> list[StyledText]:
-    def format_statistic(figure: _Figure, caption: str) -> StyledText:
+def _one_line_summary(figures: list[_Statistic], width: int) -> list[StyledText]:
+    def format_statistic(figure: _Statistic, caption: str) -> StyledText:
         return [(" ".join(filter(None, (figure.value, figure.unit, caption))), figure.role)]
 
     entries = [format_statistic(figure, figure.captions[0]) for figure in figures]

@@ -16,9 +16,9 @@ from typing import Final
 from cluster.config import RingConfig
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
-from talk.pictures.tiles import has_half_blocks, paint_centred, paint_outline, paint_tile
+from talk.pictures.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
 from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
-from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
+from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, Segment
@@ -58,13 +58,19 @@ class _GridPainter:
         step = (self.box.width - width) // 2
         return Box(self.box.x + column * step, self.top + row * self.pitch, width, self.tile_rows)
 
-    def draw_tile(self, box: Box, name: str, role: str = "", fill: str = _NODE) -> Box:
+    def draw_tile(self, box: Box, name: str, subtitle: str = "", fill: str = _NODE) -> Box:
         if name == self.down:
             paint_outline(
                 self.frame, box, [f"{SETS[self.scene.glyphs].dead} {name}", "dead"], "bad"
             )
         else:
-            paint_tile(self.frame, box, [name, role], fill, half_blocks=has_half_blocks(self.scene))
+            paint_tile(
+                self.frame,
+                box,
+                [name, subtitle],
+                fill,
+                half_blocks=supports_half_blocks(self.scene),
+            )
         return box
 
     def draw_arrows(
@@ -209,7 +215,7 @@ def _paint_majority(grid: _GridPainter) -> DiagramCaption:
     return "Only the side with a majority (a quorum) acknowledges writes."
 
 
-def _paint_notes(grid: _GridPainter, notes: Sequence[tuple[str, str]]) -> Box:
+def _paint_glossary_and_get_free_area(grid: _GridPainter, notes: Sequence[tuple[str, str]]) -> Box:
     """Draw terms and their explanations on the right side of the grid.
 
     Return the area to their left, which is reserved for a circular diagram.
@@ -235,7 +241,7 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
         ("Quorum", "2 of 3 acknowledge a write"),
         ("Hints and anti-entropy", "repair a replica that was down"),
     )
-    box, scene = _paint_notes(grid, notes), grid.scene
+    box, scene = _paint_glossary_and_get_free_area(grid, notes), grid.scene
     names = tuple(NodeId(f"n{number}") for number in range(1, 6))
     # Fewer partitions than in the live cluster leave room for their owners on a projector.
     owners = build_ring(names, 16, 3, RingConfig().load_slack).owners
@@ -263,7 +269,7 @@ def _paint_partial_views(grid: _GridPainter) -> DiagramCaption:
         ("Passive view", "spare peers, to replace a link"),
         ("Broadcast tree", "reaches all nodes in a few hops"),
     )
-    box = _paint_notes(grid, notes)
+    box = _paint_glossary_and_get_free_area(grid, notes)
     radius = min(box.width * DOTS_X, box.height * DOTS_Y) / 2 - 2
     centre_x, centre_y = box.width * DOTS_X / 2, box.height * DOTS_Y / 2
     angles = [2 * pi * peer / PEERS for peer in range(PEERS)]
@@ -272,9 +278,13 @@ def _paint_partial_views(grid: _GridPainter) -> DiagramCaption:
     active = (5, 11, 17)
     dots = DotRaster(box.width, box.height)
     for first, second in pairwise(order):
-        dots.line(points[first], points[second], ink_index(Ink("thread")), spacing=2.0)
+        dots.draw_line(
+            points[first], points[second], intern_style(CellStyle("thread")), spacing=2.0
+        )
     for peer in active:
-        dots.line(points[0], points[peer], ink_index(Ink("accent", bold=True)), rank=1)
+        dots.draw_line(
+            points[0], points[peer], intern_style(CellStyle("accent", bold=True)), priority=1
+        )
     dots.copy_to_frame(grid.frame, box.x, box.y, grid.scene.glyphs)
     for peer, (x, y) in enumerate(points):
         role = "crown" if peer == 0 else "accent" if peer in active else "alive"
@@ -316,12 +326,12 @@ def paint_architecture(
     return frame
 
 
-def _paint_architecture_list(frame: Frame, y: int, current: str) -> None:
+def _paint_architecture_list(frame: Frame, y: int, highlighted: str) -> None:
     x = max(0, (frame.width - sum(len(label) + 3 for label in STRIP.values()) + 1) // 2)
     role = "muted"
     for index, (stop, label) in enumerate(STRIP.items()):
         x = frame.text(x, y, "›" if index else "", "faint")
-        if stop == current:
+        if stop == highlighted:
             x, role = frame.text(x, y, f" {label} ", "badge", bg="accent", bold=True), "faint"
         else:
             x = frame.text(x, y, f" {label} ", role)

@@ -50,7 +50,12 @@ def parse_bars(options: Mapping[str, str]) -> list[Bar]:
 
 
 def paint_bars(
-    bars: Sequence[Bar], width: int, height: int, *, source: str = "", glyphs: GlyphSet = "braille"
+    bars: Sequence[Bar],
+    width: int,
+    height: int,
+    *,
+    data_source: str = "",
+    glyphs: GlyphSet = "braille",
 ) -> Frame:
     """Draw a bar chart in the middle of a new frame, and show the source of the data below the
     chart.
@@ -61,8 +66,8 @@ def paint_bars(
     top = max(0, (height - footer_rows - pitch * len(bars)) // 2)
     box = Box(0, top, width, pitch * len(bars))
     draw_bars(frame, box, bars, glyphs)
-    if source:
-        paint_centred(frame, box, box.bottom + 1, f"Source: {source}", "muted")
+    if data_source:
+        paint_centred(frame, box, box.bottom + 1, f"Source: {data_source}", "muted")
     else:
         roles = [role for role in _SOURCES if any(bar.role == role for bar in bars)]
         paint_legend(frame, box.bottom + 1, [[(f"■ {_SOURCES[role]}", role)] for role in roles])
@@ -70,11 +75,11 @@ def paint_bars(
 
 
 def draw_bars(
-    frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet, scale_end: float = 0.0
+    frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet, axis_max: float = 0.0
 ) -> None:
     """Draw labelled bars, dividing the rows of `box` evenly among them.
 
-    Bars with the same unit use the same scale, which extends at least to `scale_end`. No bar is
+    Bars with the same unit use the same scale, which extends at least to `axis_max`. No bar is
     drawn for a value of 0. If there is enough room, the values are drawn in large digits.
     """
     if not bars:
@@ -93,11 +98,11 @@ def draw_bars(
     for index, (bar, text, rows) in enumerate(zip(bars, texts, figures, strict=True)):
         top = box.y + index * pitch
         middle, x = top + len(blocks) // 2, box.x + label_width + 2
-        frame.right(x - 2, middle, fit(bar.label, label_width), bar.role, bold=True)
+        frame.text_right(x - 2, middle, fit(bar.label, label_width), bar.role, bold=True)
         if bar.value is None:
             frame.text(x, middle, "not measured yet", "faint")
             continue
-        maximum = max(scale_end, *(other.value or 0.0 for other in bars if other.unit == bar.unit))
+        maximum = max(axis_max, *(other.value or 0.0 for other in bars if other.unit == bar.unit))
         length = max(1, round((available - widest) * bar.value / maximum)) if bar.value > 0 else 0
         for y, block in enumerate(blocks, top):
             frame.text(x, y, block * length, bar.role)
@@ -106,7 +111,7 @@ def draw_bars(
             frame.text(x, y, row, "title", bold=True)
         frame.text(x + len(rows[0]) + 1, middle, bar.unit.strip(), "title")
         if is_tall:
-            frame.add_large_text(f"{text} {bar.unit}".strip())
+            frame.add_alt_text(f"{text} {bar.unit}".strip())
 
 
 def _format_value(value: float | None) -> str:

@@ -13,11 +13,16 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lanes, paint_diagram
-from tui.screens.panels.cluster_picture import legend, paint_border, paint_picture, summarise
-from tui.screens.panels.followed import shown_arrows, trace_replay_progress
+from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
+from tui.screens.panels.cluster_picture import (
+    diagram_legend,
+    paint_border,
+    paint_cluster_diagram,
+    summarise_cluster,
+)
+from tui.screens.panels.followed import replayed_trace_and_step, shown_arrows
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.ring_state import followed_key_location
+from tui.screens.panels.ring_state import highlighted_key_location
 from tui.screens.panels.stages import displayed_incident, incident_stages
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
@@ -41,17 +46,17 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     is omitted while partitions move, because it has the same colour as they do.
     """
     frame = Frame(width, height)
-    box, summary = Box(0, 0, width, height), summarise(scene)
+    box, summary = Box(0, 0, width, height), summarise_cluster(scene)
     location, arrows = None, ()
     if architecture_of(scene.view) == "masterless" and summary.move is None:
-        location = followed_key_location(scene)
+        location = highlighted_key_location(scene)
         arrows = tuple(
             Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene)
         )
     if location is not None and location.key:
         location = location._replace(key=KEY_LABEL)
-    paint_border(frame, box, summary, legend(scene, summary, location, box), None)
-    paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+    paint_border(frame, box, summary, diagram_legend(scene, summary, location, box), None)
+    paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
     return frame
 
 
@@ -71,11 +76,11 @@ def paint_membership(scene: Scene, width: int, height: int) -> Frame:
     }
     if len(links) == 1:
         note = f" {SETS[scene.glyphs].no} link cut: {links.pop()} "
-        frame.right(width - 2, height - 1, note, "badge", bg="bad", bold=True)
+        frame.text_right(width - 2, height - 1, note, "badge", bg="bad", bold=True)
     elif has_master(scene):
         note = f" {SETS[scene.glyphs].crown} master  t2: term 2 "
         if set(frame.chars[-1][-2 - len(note) : -2]) == {"─"}:
-            frame.right(width - 2, height - 1, note, "muted")
+            frame.text_right(width - 2, height - 1, note, "muted")
     return frame
 
 
@@ -85,7 +90,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     """
     frame = Frame(width, height)
     box = Box(0, 0, width, height)
-    story, played = trace_replay_progress(scene)
+    story, played = replayed_trace_and_step(scene)
     if story is None or story.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
         return frame
@@ -96,7 +101,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     diagram = sequence_diagram_of(story, scene.view)
     last_step = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
     style = DiagramStyle(min(played - 1, last_step), played=played, ascii=scene.glyphs == "ascii")
-    paint_diagram(frame, inner, diagram, choose_lanes(scene, diagram, inner.width), style)
+    paint_diagram(frame, inner, diagram, choose_lifelines(scene, diagram, inner.width), style)
     return frame
 
 

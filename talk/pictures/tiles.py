@@ -17,7 +17,7 @@ FILLS: Final = {"alive": "node.bg", "suspect": "warn", "joining": "joining", "de
 _DARK_FILLS: Final = frozenset({"node.bg", "done.bg", "bar.bg", "track"})
 
 
-def has_half_blocks(scene: Scene) -> bool:
+def supports_half_blocks(scene: Scene) -> bool:
     """Return whether the edges of a tile can be drawn with half blocks."""
     return scene.colour and scene.glyphs != "ascii"
 
@@ -45,7 +45,7 @@ def paint_legend(frame: Frame, y: int, entries: Sequence[StyledText]) -> None:
         if sum(text_width(text) for text, _ in longer) > frame.width:
             break
         parts = longer
-    frame.runs((frame.width - sum(text_width(text) for text, _ in parts)) // 2, y, parts)
+    frame.write_spans((frame.width - sum(text_width(text) for text, _ in parts)) // 2, y, parts)
 
 
 def paint_tile(

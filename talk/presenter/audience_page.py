@@ -20,7 +20,7 @@ from typing import Final
 
 from talk.pictures.svg import SvgUpdate, TalkDisplay, encode_update
 from tui.draw.frame import Frame
-from tui.draw.svg import background, text_runs
+from tui.draw.svg import background_hex, text_runs
 from tui.draw.themes import Theme
 from tui.web.dashboard_page import ConnectedViewer, WebServerProcess
 from tui.web.options import LOOPBACK, SiteOptions, url_host
@@ -57,7 +57,7 @@ class AudiencePage:
         return f"http://{url_host(self._host)}:{port}/" if port else ""
 
     @property
-    def announcement(self) -> str:
+    def startup_message(self) -> str:
         local = self._host in LOOPBACK
         audience = "anyone on this machine" if local else "ANYONE WHO CAN REACH THIS MACHINE"
         return f"{audience} can watch at {self.address}"
@@ -88,11 +88,11 @@ class AudiencePage:
             self._sent_s = now
             update = self._build_update(frame, previous)
             # The stage repaints twice per second even if nothing changed.
-            if not update.rows or viewer.send(encode_update(update)):
+            if not update.rows or viewer.try_send(encode_update(update)):
                 self._viewers[viewer] = frame
             else:
                 del self._viewers[viewer]
-                viewer.end()
+                viewer.disconnect()
 
     def _build_update(self, frame: Frame, previous: Frame | None) -> SvgUpdate:
         size = frame.width, frame.height
@@ -107,7 +107,7 @@ class AudiencePage:
         palette = self._stage.palette
         theme = Theme("truecolor", palette)
         rows = {y: list(text_runs(frame, y, theme)) for y in changed}
-        return SvgUpdate(*size, background(palette), self._stage.slide_title, rows, frame.words)
+        return SvgUpdate(*size, background_hex(palette), self._stage.slide_title, rows, frame.words)
 
     def _accept(self, connection: socket.socket) -> None:
         task = asyncio.create_task(self._serve(connection), name="audience page")
@@ -125,7 +125,7 @@ class AudiencePage:
             pass
         finally:
             self._viewers.pop(viewer, None)
-            viewer.end()
+            viewer.disconnect()
 
     async def stop(self) -> None:
         await self._server.stop()

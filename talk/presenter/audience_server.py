@@ -13,10 +13,11 @@ import os
 import socket
 from typing import Final
 
+from cluster.errors import ExitStatus
 from cluster.undecodable import UNDECODABLE
 from talk.pictures.svg import UPDATE_BYTES_MAX, SvgCanvas, update_decoder
 from tui.web.options import PERMISSION_READ, SiteOptions
-from tui.web.site import Site, ViewerConnection, run
+from tui.web.site import Site, ViewerConnection, run_site
 
 VIEWS_MAX: Final = 200
 """Maximum number of concurrent viewers. Each uses about 50 KB in this process."""
@@ -36,23 +37,25 @@ class AudienceSite(Site):
         self._handover = channel
         self._reader_task: asyncio.Task[None] | None = None
 
-    async def end(self, reason: str = "") -> None:
-        await super().end(reason)
+    async def disconnect_viewers(self, reason: str = "") -> None:
+        await super().disconnect_viewers(reason)
         if self._reader_task is not None:
             self._reader_task.cancel()
 
-    async def receive(self, page: ViewerConnection) -> None:
+    async def receive_until_closed(self, page: ViewerConnection) -> None:
         if self._reader_task is None:
             canvas = self.picture = SvgCanvas()
-            self._reader_task = asyncio.create_task(self._read_pictures(canvas), name="picture")
-        await super().receive(page)
+            self._reader_task = asyncio.create_task(
+                self._receive_screen_updates(canvas), name="picture"
+            )
+        await super().receive_until_closed(page)
 
-    def left(self) -> None:
+    def on_viewer_left(self) -> None:
         if not self.pages and self._reader_task is not None:
             self._reader_task.cancel()
             self._reader_task = None  # The next viewer requests a full frame again.
 
-    async def _read_pictures(self, canvas: SvgCanvas) -> None:
+    async def _receive_screen_updates(self, canvas: SvgCanvas) -> None:
         """Receive screen updates from the talk's process. Stop when that process disconnects or the
         last viewer leaves.
         """
@@ -73,12 +76,12 @@ class AudienceSite(Site):
         finally:
             writer.close()
         self._reader_task = None
-        await self.end()
+        await self.disconnect_viewers()
 
 
-def main() -> int:
+def main() -> ExitStatus:
     os.nice(NICE)
-    return asyncio.run(run(AudienceSite))
+    return asyncio.run(run_site(AudienceSite))
 
 
 if __name__ == "__main__":

@@ -53,13 +53,13 @@ def describe_diagram(diagram: Diagram) -> str:
 
 
 def cue_status_lines(
-    director: Director, follower: TalkTimingTracker, now: int, slowdown: float
+    director: Director, tracker: TalkTimingTracker, now: int, slowdown: float
 ) -> list[StepLine]:
     """Return a status line for each step of the current slide's cues. `now` is the cluster's clock."""
     result: list[StepLine] = []
     ahead = False
     for place, run in enumerate(director.runs):
-        timing = follower.steps[place] if place < len(follower.steps) else {}
+        timing = tracker.steps[place] if place < len(tracker.steps) else {}
         for index, step in enumerate(run.cue.steps):
             text = describe_step(step)
             if run.state != "pending" and index <= run.at:
@@ -158,7 +158,7 @@ def describe_space_key(director: Director) -> str:
             then = run.cue.steps[run.at + 1 :]
             return f"continue: {_describe_next_action(then)}" if then else "release the hold"
     if director.step < director.slide.steps:
-        lines = plain_lines(director.slide, director.step + 1)
+        lines = slide_text_lines(director.slide, director.step + 1)
         return f"reveal: {lines[0] if lines else 'more'}"
     for run in runs:
         if run.state == "pending" and (director.is_revisit or run.cue.trigger.kind == "key"):
@@ -174,22 +174,24 @@ def describe_space_key(director: Director) -> str:
     return f"next slide: {following.title}"
 
 
-def plain_lines(slide: Slide, step: int | None = None, *, code: bool = True) -> list[str]:
+def slide_text_lines(
+    slide: Slide, reveal_step: int | None = None, *, full_code: bool = True
+) -> list[str]:
     """Return a slide's content as unstyled lines.
 
-    If `step` is given, include only the content that this step reveals. If `code` is false,
+    If `reveal_step` is given, include only the content that this step reveals. If `full_code` is false,
     abbreviate each code block to its first line.
     """
     result: list[str] = []
     for block in slide.blocks:
-        if step is not None and block.step != step:
+        if reveal_step is not None and block.step != reveal_step:
             continue
         if block.kind == "table":
             result += ["  ".join(row) for row in block.rows]
             continue
         texts = ["".join(text for text, _ in runs) for runs in block.lines]
         if block.kind == "code":
-            result += texts if code or len(texts) < 2 else [f"{texts[0]} …"]
+            result += texts if full_code or len(texts) < 2 else [f"{texts[0]} …"]
             continue
         mark = f"{block.number}. " if block.kind == "number" else "▸ "
         paragraph = " ".join(texts)
@@ -197,7 +199,7 @@ def plain_lines(slide: Slide, step: int | None = None, *, code: bool = True) -> 
     return result
 
 
-def describe_entry(slide: Slide, spec: ClusterSpec | None) -> str:
+def describe_slide_setup(slide: Slide, spec: ClusterSpec | None) -> str:
     """Describe what happens to the cluster when a slide is entered."""
     parts: list[str] = []
     if slide.need is not None and spec is not None:

@@ -32,8 +32,8 @@ class TalkTimingTracker:
     tick, the time is attributed to the first.
     """
 
-    def __init__(self, slides: int) -> None:
-        self.spent = [0.0] * slides
+    def __init__(self, slide_count: int) -> None:
+        self.spent = [0.0] * slide_count
         """Seconds spent on each slide."""
         self.readies: list[float] = []
         """Recent cluster startup times, in seconds."""
@@ -54,11 +54,11 @@ class TalkTimingTracker:
     def running(self) -> bool:
         return self._started_s is not None
 
-    def elapsed(self, now_s: float) -> float:
+    def elapsed_s(self, now_s: float) -> float:
         """Return the seconds since the timer started, or 0 if it hasn't started."""
         return now_s - self._started_s if self._started_s is not None else 0.0
 
-    def observe(self, director: Director, now_us: int, now_s: float) -> None:
+    def update_timings(self, director: Director, now_us: int, now_s: float) -> None:
         """Update the timings after a tick. `now_us` is the cluster's clock, and `now_s` is
         wall-clock time.
         """
@@ -76,7 +76,7 @@ class TalkTimingTracker:
         ):
             self.spent[place] += now_s - self._observed_s
         self._observed_s = now_s
-        self._track_startup(now_s, preparing=director.preparing)
+        self._time_cluster_startup(now_s, preparing=director.preparing)
         if self._current_visit != (place, director.visit):
             # After a backend switch, the slide continues and keeps its step timings.
             begun = self._current_visit[0] == place and any(
@@ -88,24 +88,24 @@ class TalkTimingTracker:
         for index, run in enumerate(director.runs):
             before = self._runs[index] if index < len(self._runs) else None
             if run is not before:
-                self._track_steps(index, before, run, now_us, now_s)
+                self._time_cue_steps(index, before, run, now_us, now_s)
         self._runs = list(director.runs)
 
-    def _track_startup(self, now_s: float, *, preparing: bool) -> None:
+    def _time_cluster_startup(self, now_s: float, *, preparing: bool) -> None:
         if preparing and self._preparing_since_s is None:
             self._preparing_since_s = now_s
         elif not preparing and self._preparing_since_s is not None:
             self.readies = [*self.readies, now_s - self._preparing_since_s][-STARTUP_SAMPLES_MAX:]
             self._preparing_since_s = None
 
-    def _track_steps(
+    def _time_cue_steps(
         self, cue_index: int, before: CueRun | None, run: CueRun, now_us: int, now_s: float
     ) -> None:
         steps = self.steps[cue_index]
         if run.state == "pending":
             steps.clear()
             return
-        step_started_s = self.elapsed(now_s) - max(0, now_us - run.step_began) / 1e6
+        step_started_s = self.elapsed_s(now_s) - max(0, now_us - run.step_began) / 1e6
         first = before.at if before is not None and before.state != "pending" else 0
         since = before.step_began if before is not None and before.state != "pending" else run.began
         for index in range(first, run.at):

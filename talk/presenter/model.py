@@ -12,7 +12,7 @@ from typing import Final, Literal, Protocol
 import msgspec
 from msgspec import Struct
 
-from talk.stage.claims import State
+from talk.stage.claims import ClaimState
 
 # --- messages from a view --------------------------------------------------------------------------
 
@@ -29,7 +29,7 @@ class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
     """The target slide of a `go` command, counted from 1."""
 
 
-class StageKeys(Protocol):
+class StageControls(Protocol):
     """The interface through which a presenter view controls the talk's main display."""
 
     @property
@@ -46,7 +46,7 @@ class StageKeys(Protocol):
 key_decoder: Final = msgspec.json.Decoder(PresenterKey)
 
 
-def decode_key(text: str | bytes) -> PresenterKey:
+def decode_key_press(text: str | bytes) -> PresenterKey:
     """Decode a key press message. Raise `msgspec.MsgspecError` if it's invalid."""
     return key_decoder.decode(text)
 
@@ -54,8 +54,8 @@ def decode_key(text: str | bytes) -> PresenterKey:
 # --- messages to a view ----------------------------------------------------------------------------
 
 LineState = Literal["done", "now", "late", "failed", "skipped", "next", "then"]
-CardKind = Literal["walked", "question", "appendix", "still"]
-Against = Literal["plan", "rehearsal", ""]
+SlideKind = Literal["walked", "question", "appendix", "still"]
+PaceBaseline = Literal["plan", "rehearsal", ""]
 
 
 class SlideOverviewEntry(Struct, frozen=True):
@@ -63,7 +63,7 @@ class SlideOverviewEntry(Struct, frozen=True):
 
     number: int
     title: str
-    kind: CardKind = "walked"
+    kind: SlideKind = "walked"
     live: bool = False
     plan_s: float = 0.0
     """Planned seconds for the slide: its own plan, or an equal share of the talk's unplanned time.
@@ -76,7 +76,7 @@ class SlideOverviewEntry(Struct, frozen=True):
     """
 
 
-class Programme(Struct, frozen=True, tag="programme"):
+class DeckOutline(Struct, frozen=True, tag="programme"):
     """The deck outline, which is sent once to each presenter view."""
 
     title: str
@@ -101,7 +101,7 @@ class StepLine(Struct, frozen=True):
 
 
 class ClaimLine(Struct, frozen=True):
-    state: State
+    state: ClaimState
     text: str
     found: str
     bound: str
@@ -109,7 +109,7 @@ class ClaimLine(Struct, frozen=True):
     """Seconds that the claim took to become true in recent rehearsals."""
 
 
-class Fallback(Struct, frozen=True):
+class RecoveryShortcut(Struct, frozen=True):
     """A keyboard shortcut that the presenter can use to recover if the demo fails."""
 
     key: str
@@ -129,7 +129,7 @@ class NextSlide(Struct, frozen=True):
     """The slide's number as the stage displays it."""
 
 
-class TalkClocks(Struct, frozen=True):
+class TalkPace(Struct, frozen=True):
     """The talk's elapsed time compared with its plan."""
 
     elapsed_s: int
@@ -140,7 +140,7 @@ class TalkClocks(Struct, frozen=True):
     """Seconds planned for the current slide."""
     behind_s: int
     """Seconds behind schedule. A negative value means ahead of schedule."""
-    baseline: Against = msgspec.field(name="against")
+    baseline: PaceBaseline = msgspec.field(name="against")
     """The baseline for `behind_s`. Empty if there is none, as on a question slide or before the
     timer starts.
     """
@@ -152,7 +152,7 @@ class TalkClocks(Struct, frozen=True):
     """Whether the timer has started."""
 
 
-class PresenterMoment(Struct, frozen=True, tag="desk"):
+class PresenterSnapshot(Struct, frozen=True, tag="desk"):
     """A snapshot of the talk for the presenter view. The web page identifies it by the tag "desk"."""
 
     number: int
@@ -179,10 +179,10 @@ class PresenterMoment(Struct, frozen=True, tag="desk"):
     tone: str
     """Severity of the verdict: plain, good, warn or bad."""
     machine: str
-    clocks: TalkClocks
+    clocks: TalkPace
     spent_s: tuple[int, ...]
     """Seconds spent on each slide so far."""
-    fallbacks: tuple[Fallback, ...] = msgspec.field(name="ways")
+    fallbacks: tuple[RecoveryShortcut, ...] = msgspec.field(name="ways")
     viewers: int = 1
     """Number of connected presenter views."""
     position: str = ""
@@ -191,4 +191,4 @@ class PresenterMoment(Struct, frozen=True, tag="desk"):
     """Each paragraph of the notes, split into spoken text and, at odd indexes, key presses."""
 
 
-StageMessage = Programme | PresenterMoment
+StageMessage = DeckOutline | PresenterSnapshot

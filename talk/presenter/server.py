@@ -25,11 +25,16 @@ from aiohttp import WSCloseCode, WSMsgType, web
 from cluster.undecodable import UNDECODABLE
 from talk.pictures.svg import TalkDisplay
 from talk.presenter.follower import TalkTimingTracker
-from talk.presenter.model import KEY_MESSAGE_BYTES_MAX, PresenterKey, StageKeys, decode_key
-from talk.presenter.state import presenter_moment
+from talk.presenter.model import (
+    KEY_MESSAGE_BYTES_MAX,
+    PresenterKey,
+    StageControls,
+    decode_key_press,
+)
+from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
-from talk.stage.performance import Performance
+from talk.stage.performance import RunningTalk
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.web.options import url_host
@@ -83,15 +88,15 @@ class NotesSite(Site):
         host: str,
         token: str,
         initial_message: str,
-        command: Callable[[PresenterKey], None],
-        render_stage: Callable[[], str] = lambda: "",
+        on_key: Callable[[PresenterKey], None],
+        render_slide_svg: Callable[[], str] = lambda: "",
     ) -> None:
         self._moment = LatestText()
         super().__init__(host, token, self._moment)
         self._initial_message = initial_message
         """The first message that each view receives."""
-        self._on_key = command
-        self._stage = render_stage
+        self._on_key = on_key
+        self._stage = render_slide_svg
         """Callback that returns the current slide as SVG, or an empty string before the first
         frame.
         """
@@ -101,15 +106,18 @@ class NotesSite(Site):
         """Connections that have presented the token."""
         self.port = 0
 
-    def app(self) -> web.Application:
-        app = super().app()
+    def build_app(self) -> web.Application:
+        app = super().build_app()
         app.router.add_get("/stage.svg", self._serve_slide_svg)
         return app
 
     async def start(self, port: int) -> None:
         """Start listening on `port`. Raise `NotesError` on failure."""
         runner = self._runner = web.AppRunner(
-            self.app(), access_log=None, shutdown_timeout=1.0, keepalive_timeout=IDLE_TIMEOUT_S
+            self.build_app(),
+            access_log=None,
+            shutdown_timeout=1.0,
+            keepalive_timeout=IDLE_TIMEOUT_S,
         )
         await runner.setup()
         loop, host = asyncio.get_running_loop(), self.host.strip("[]")
@@ -130,14 +138,14 @@ class NotesSite(Site):
         self.publish(text)
 
     def publish(self, text: str) -> None:
-        self._moment.put(text)
+        self._moment.set_text(text)
         self.notify_viewers()
 
     async def stop(self) -> None:
         runner, self._runner = self._runner, None
         if self._server is not None:
             self._server.close()
-        await self.end("the talk has ended")
+        await self.disconnect_viewers("the talk has ended")
         if runner is not None:
             await runner.cleanup()
 
@@ -158,13 +166,13 @@ class NotesSite(Site):
                     connection.force_close()
         return server()
 
-    def admit(self, request: web.Request) -> bool:
-        admitted = super().admit(request)
+    def verify_token(self, request: web.Request) -> bool:
+        admitted = super().verify_token(request)
         self._authenticated.add(request.protocol)
         return admitted
 
     async def _serve_slide_svg(self, request: web.Request) -> web.Response:
-        self.admit(request)
+        self.verify_token(request)
         text = self._stage()
         if not text:
             raise web.HTTPNoContent
@@ -175,11 +183,11 @@ class NotesSite(Site):
         }
         return web.Response(text=text, content_type="image/svg+xml", headers=headers)
 
-    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
+    async def serve_viewer(self, page: ViewerConnection, request: web.Request) -> None:
         await page.line.send_str(self._initial_message)
-        await super().attend(page, request)
+        await super().serve_viewer(page, request)
 
-    async def receive(self, page: ViewerConnection) -> None:
+    async def receive_until_closed(self, page: ViewerConnection) -> None:
         """Forward key presses from a presenter view to the talk. Disconnect the view if it sends an
         invalid message or sends messages too quickly.
         """
@@ -191,7 +199,7 @@ class NotesSite(Site):
             try:
                 if message.type is not WSMsgType.TEXT or too_fast:
                     break
-                key = decode_key(message.data)
+                key = decode_key_press(message.data)
             except UNDECODABLE:
                 break
             self._on_key(key)
@@ -222,8 +230,8 @@ class PresenterViewServer:
 
     def __init__(
         self,
-        performance: Performance,
-        keys: StageKeys,
+        performance: RunningTalk,
+        controls: StageControls,
         timings: TalkTimings = UNKNOWN,
         clock: Callable[[], float] = monotonic,
         stage: TalkDisplay | None = None,
@@ -231,7 +239,7 @@ class PresenterViewServer:
         self._performance = performance
         self._stage = stage
         self._svg_cache: tuple[Frame, str] | None = None
-        self._keys = keys
+        self._keys = controls
         self._timings = timings
         self._clock = clock
         self._programme = build_deck_outline(performance.deck, timings)
@@ -255,7 +263,7 @@ class PresenterViewServer:
         """Start the server with a new token. Raise `NotesError` on failure."""
         token = generate_token()
         first = msgspec.json.encode(self._programme).decode()
-        site = NotesSite(host, token, first, self._forward_key_press, self._stage_svg)
+        site = NotesSite(host, token, first, self._forward_key_press, self._current_slide_svg)
         await site.start(port)
         self._site = site
         self._address = f"http://{url_host(host)}:{site.port}/notes?token={token}"
@@ -267,10 +275,10 @@ class PresenterViewServer:
         The talk's app calls this method after each tick.
         """
         performance, now_s = self._performance, self._clock()
-        self.follower.observe(performance.director, performance.backend.now, now_s)
+        self.follower.update_timings(performance.director, performance.backend.now, now_s)
         if self.viewer_count and now_s - self._snapshot_s >= 1 / MOMENTS_HZ:
             self._snapshot_s = now_s
-            self._send(now_s)
+            self._publish_snapshot(now_s)
 
     def reload_deck(self) -> None:
         """Update the presenter views after the performance has switched to an edited deck."""
@@ -284,19 +292,19 @@ class PresenterViewServer:
         # Delay the next snapshot, which would otherwise replace the outline before it is sent.
         self._snapshot_s, self._text = self._clock(), b""
 
-    def _send(self, now_s: float) -> None:
+    def _publish_snapshot(self, now_s: float) -> None:
         assert self._site is not None
         if now_s - self._load_measured_s >= MACHINE_S:
-            self._machine_load, self._load_measured_s = machine_load(), now_s
-        moment = presenter_moment(
+            self._machine_load, self._load_measured_s = describe_load_and_battery(), now_s
+        moment = build_presenter_snapshot(
             self._performance,
             self.follower,
             self._keys,
             self._programme,
             self._timings,
             now_s,
-            machine=self._machine_load,
-            viewers=len(self._site.pages),
+            machine_load=self._machine_load,
+            viewer_count=len(self._site.pages),
         )
         text = msgspec.json.encode(moment)
         if text != self._text:
@@ -307,7 +315,7 @@ class PresenterViewServer:
         self._keys.press(key.command, key.slide)
         self._snapshot_s = -1.0
 
-    def _stage_svg(self) -> str:
+    def _current_slide_svg(self) -> str:
         """Return the current slide as SVG, or an empty string if nothing has been drawn yet.
 
         The result is cached until the screen changes.
@@ -325,7 +333,7 @@ class PresenterViewServer:
             await site.stop()
 
 
-def machine_load(power_supply_dir: Path = BATTERIES) -> str:
+def describe_load_and_battery(power_supply_dir: Path = BATTERIES) -> str:
     """Describe this machine's load average and, if it has a battery, the charge level."""
     parts: list[str] = []
     with suppress(OSError):

@@ -12,14 +12,14 @@ from typing import Final
 from talk.deck.model import Deck, Slide
 from talk.deck.titles import slide_title
 from talk.presenter.follower import TalkTimingTracker
-from talk.presenter.model import Against, CardKind, Programme, SlideOverviewEntry, TalkClocks
+from talk.presenter.model import DeckOutline, PaceBaseline, SlideKind, SlideOverviewEntry, TalkPace
 from talk.rehearsal import TalkTimings, slide_names
 
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
 
 
-def build_deck_outline(deck: Deck, timings: TalkTimings) -> Programme:
-    plans = _planned_seconds(deck)
+def build_deck_outline(deck: Deck, timings: TalkTimings) -> DeckOutline:
+    plans = _planned_seconds_per_slide(deck)
     unique_names = slide_names(deck.slides)
     cards: list[SlideOverviewEntry] = []
     stage = 0
@@ -32,16 +32,16 @@ def build_deck_outline(deck: Deck, timings: TalkTimings) -> Programme:
             # letter.
             more = answers[slide.question] = answers.get(slide.question, 0) + 1
             label = str(slide.question) + (ALPHABET[more - 1] if 1 < more <= len(ALPHABET) else "")
-        title, kind, live = slide_title(slide), _card_kind(slide), bool(slide.diagrams)
+        title, kind, live = slide_title(slide), _slide_kind(slide), bool(slide.diagrams)
         usual = timings.median_slide_seconds(unique_names[place])
         cards.append(
             SlideOverviewEntry(slide.number, title, kind, live, plans[place], usual, stage, label)
         )
     total = deck.seconds or sum(plans)
-    return Programme(deck.title, tuple(cards), total, len(timings.timings))
+    return DeckOutline(deck.title, tuple(cards), total, len(timings.timings))
 
 
-def _card_kind(slide: Slide) -> CardKind:
+def _slide_kind(slide: Slide) -> SlideKind:
     if slide.skipped:
         return "still"
     if slide.question:
@@ -49,11 +49,13 @@ def _card_kind(slide: Slide) -> CardKind:
     return "appendix" if slide.appendix else "walked"
 
 
-def _planned_seconds(deck: Deck) -> list[float]:
+def _planned_seconds_per_slide(deck: Deck) -> list[float]:
     """Return the planned seconds for each slide. The title slide and slides outside the main
     sequence get 0.
     """
-    main_indexes = [p for p, slide in enumerate(deck.slides) if p and _card_kind(slide) == "walked"]
+    main_indexes = [
+        p for p, slide in enumerate(deck.slides) if p and _slide_kind(slide) == "walked"
+    ]
     planned = sum(deck.slides[place].seconds for place in main_indexes)
     unplanned = [place for place in main_indexes if not deck.slides[place].seconds]
     share = max(0.0, deck.seconds - planned) / len(unplanned) if unplanned else 0.0
@@ -64,12 +66,12 @@ def _planned_seconds(deck: Deck) -> list[float]:
 
 
 def compute_talk_pace(
-    outline: Programme, slide_index: int, tracker: TalkTimingTracker, now_s: float
-) -> TalkClocks:
+    outline: DeckOutline, slide_index: int, tracker: TalkTimingTracker, now_s: float
+) -> TalkPace:
     """Compare the elapsed time with the plan or, if available, with earlier rehearsals."""
-    elapsed = tracker.elapsed(now_s)
+    elapsed = tracker.elapsed_s(now_s)
     card = outline.cards[max(0, slide_index)]
-    against: Against = "" if not tracker.running or card.kind != "walked" else "plan"
+    against: PaceBaseline = "" if not tracker.running or card.kind != "walked" else "plan"
     if against and outline.rehearsals and card.usual_s is not None:
         against = "rehearsal"
     # Slides that were skipped by starting later don't put the speaker ahead of schedule.
@@ -89,7 +91,7 @@ def compute_talk_pace(
     length = max(total, sum(card.plan_s for card in outline.cards[first:]))
     # Earlier slides count with their planned time, and the current slide with at most that time.
     done = sum(other.plan_s for other in outline.cards[first:slide_index]) + min(spent, card.plan_s)
-    return TalkClocks(
+    return TalkPace(
         elapsed_s=int(elapsed),
         total_s=int(total),
         slide_s=int(spent),

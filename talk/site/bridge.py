@@ -19,7 +19,7 @@ from textual.app import App
 from textual.driver import Driver
 from textual.geometry import Size
 
-from cluster.sim.interactive.commands import WatchOrder, WatchResponse
+from cluster.sim.interactive.commands import SimCommand, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.workers import (
     ANSWER,
@@ -50,9 +50,11 @@ class PageMessage(Struct, frozen=True):
 class Page:
     """The page, as Python sees it."""
 
-    def __init__(self, post: Callable[[str], None], size: tuple[int, int] = (0, 0)) -> None:
-        self._post = post
-        self.size = size
+    def __init__(
+        self, post_message: Callable[[str], None], terminal_size: tuple[int, int] = (0, 0)
+    ) -> None:
+        self._post = post_message
+        self.size = terminal_size
         """The columns and rows of the terminal."""
         self.replies: dict[int, asyncio.Queue[PageMessage]] = {}
         """The unread messages of each running `WebWorker`."""
@@ -79,7 +81,7 @@ class PageDriver(Driver):
         size = Size(*self._page.size)
         self.process_message(events.Resize(size, size))
 
-    def feed(self, text: str) -> None:
+    def feed_input(self, text: str) -> None:
         """Parse input. xterm.js never splits an escape sequence, so a lone ESC is the Escape key."""
         keys = [events.Key("escape", text)] if text == "\x1b" else XTermParser().feed(text)
         for event in keys:
@@ -103,9 +105,9 @@ class LocalSimulation:
 
     async def request_async(
         self,
-        request: WatchOrder,
+        request: SimCommand,
         on_progress: ProgressCallback | None = None,  # noqa: ARG002
-    ) -> WatchResponse:
+    ) -> SimResponse:
         return self.session.handle_command(request)
 
     async def end(self) -> None:
@@ -117,8 +119,8 @@ class WebWorker:
 
     _numbers = count(1)
 
-    def __init__(self, page: Page, function: str, reply: type) -> None:
-        self._page, self._function, self._reply = page, function, reply
+    def __init__(self, page: Page, function_path: str, reply_type: type) -> None:
+        self._page, self._function, self._reply = page, function_path, reply_type
         self._number = next(self._numbers)
         self._replies = page.replies[self._number] = asyncio.Queue[PageMessage]()
 
@@ -141,12 +143,12 @@ class WebWorker:
         self._page.send("end", job=self._number)
 
 
-def serve_job(function: str, post: Callable[[str], None]) -> Callable[[str], None]:
-    """Return the message handler of the web worker that runs `function` for a `WebWorker`."""
-    page = Page(post)
+def serve_job(function_path: str, post_message: Callable[[str], None]) -> Callable[[str], None]:
+    """Return the message handler of the web worker that runs `function_path` for a `WebWorker`."""
+    page = Page(post_message)
 
     def reply(kind: bytes, body: bytes) -> None:
         page.send("reply", text=kind.decode(), body=body)
 
-    respond = load_handler(function, lambda text: reply(PROGRESS, text.encode()))
+    respond = load_handler(function_path, lambda text: reply(PROGRESS, text.encode()))
     return lambda text: reply(*respond(msgspec.json.decode(text, type=PageMessage).body))

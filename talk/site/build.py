@@ -17,24 +17,24 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import Play
-from cluster.sim.interactive.links import Link, simulator_fingerprint
+from cluster.sim.interactive.commands import AdvanceTime
+from cluster.sim.interactive.links import ReplayLink, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from talk.deck.model import DeckError
-from talk.learn.cli import SEED, check_lessons, record_lessons_page
+from talk.learn.cli import SEED, check_lessons, record_lessons_as_html
 from talk.learn.lesson import Lesson, open_lessons
-from talk.pictures.animations import AnimationPlayer, Film
+from talk.pictures.animations import AnimationPlayer, BroadcastTraces
 from talk.site.manual import build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
 from talk.site.page_app import UNSUPPORTED
 from talk.site.runtime import pack_runtime
 from talk.site.vendor import (
-    Files,
-    fetch,
+    FilesByPath,
+    fetch_package,
     licence_notices,
     read_pins,
-    require_program,
+    require_program_path,
     scratch_directory,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
@@ -59,7 +59,7 @@ PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (64, 52)}
 """The pictures that the page shows while it loads, with their columns and rows."""
 
 
-def site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
+def load_site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
     """Return the bundled lessons, followed by those in a teacher's directory, which must pass their check."""
     try:
         own = open_lessons(directory) if directory is not None else ()
@@ -71,48 +71,52 @@ def site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
     return (*bundled, *(replace(each, number=len(bundled) + each.number) for each in own))
 
 
-def build_site(lessons: Sequence[Lesson], report: Callable[[str], None]) -> Files:
-    """Return all files of the site. `report` receives a line for each step."""
-    node = require_program("node", "Install Node.js 18 or newer.")
-    report("Building the manual and the talk's hand-out")
+def build_site(lessons: Sequence[Lesson], on_progress: Callable[[str], None]) -> FilesByPath:
+    """Return all files of the site. `on_progress` receives a line for each step."""
+    node = require_program_path("node", "Install Node.js 18 or newer.")
+    on_progress("Building the manual and the talk's hand-out")
     stop = Event()
     # Ctrl-C interrupts only the main thread. The other thread merely waits for processes.
     with ThreadPoolExecutor() as pool:
         try:
-            manual = pool.submit(manual_files, stop)
-            files = live_page_files(node, lessons, report) | manual.result()
+            manual = pool.submit(build_manual_files, stop)
+            files = live_page_files(node, lessons, on_progress) | manual.result()
         finally:
             stop.set()
-    recorded = asyncio.run(record_lessons_page(lessons, real_processes=False))
+    recorded = asyncio.run(record_lessons_as_html(lessons, real_processes=False))
     return files | {"lessons.html": with_site_links(recorded, "").encode(), NO_JEKYLL: b""}
 
 
-def manual_files(stop: Event) -> Files:
+def build_manual_files(stop: Event) -> FilesByPath:
     with scratch_directory() as directory:
         build_manual(directory, stop)
         paths = (path for path in sorted(directory.rglob("*")) if path.is_file())
         return {f"manual/{p.relative_to(directory).as_posix()}": p.read_bytes() for p in paths}
 
 
-def live_page_files(node: str, lessons: Sequence[Lesson], report: Callable[[str], None]) -> Files:
+def live_page_files(
+    nodejs_path: str, lessons: Sequence[Lesson], on_progress: Callable[[str], None]
+) -> FilesByPath:
     """Return `index.html` and its assets. The name of their directory is a hash of its content, so a
     browser never combines the cached files of two builds.
     """
-    packages = {pin: fetch(pin, report) for pin in read_pins()}
+    packages = {pin: fetch_package(pin, on_progress) for pin in read_pins()}
     by_name = {pin.name: files for pin, files in packages.items()}
     wheels = {
         n: d for pin, files in packages.items() if pin.tool == "pip" for n, d in files.items()
     }
-    report("Simulating the animations of the lessons")
+    on_progress("Simulating the animations of the lessons")
     packed_lessons = _pack_lessons(lessons)
-    report("Compiling the Python modules for the browser")
-    runtime = pack_runtime(node, by_name["pyodide"], wheels | {"lessons.pickle": packed_lessons})
+    on_progress("Compiling the Python modules for the browser")
+    runtime = pack_runtime(
+        nodejs_path, by_name["pyodide"], wheels | {"lessons.pickle": packed_lessons}
+    )
     settings = {
         "fingerprint": simulator_fingerprint(),
         "sizes": {name: len(data) for name, data in runtime.items()},
         "lock": json.loads(by_name["pyodide"]["pyodide-lock.json"]) | {"packages": {}},
     }
-    assets = {f"{name}.bin": data for name, data in runtime.items()} | _pictures()
+    assets = {f"{name}.bin": data for name, data in runtime.items()} | _render_loading_screenshots()
     assets |= {path.name: path.read_bytes() for path in sorted(PAGE.iterdir())}
     assets |= {Path(p).name: by_name[name][p] for name, paths in VENDORED.items() for p in paths}
     # Not every web server knows the media type of .mjs files.
@@ -132,11 +136,11 @@ def _pack_lessons(lessons: Sequence[Lesson]) -> bytes:
     is included, because a browser would need too long to simulate it.
     """
 
-    async def simulate_animation() -> Film:
+    async def simulate_animation() -> BroadcastTraces:
         player = AnimationPlayer(SEED)
         for lesson in lessons:
-            player.begin(lesson.deck)
-        return (await player.results())[0]
+            player.start_simulations(lesson.deck)
+        return (await player.wait_for_simulations())[0]
 
     film = asyncio.run(simulate_animation())
     return pickle.dumps((tuple(map(_without_local_path, lessons)), film), protocol=5)
@@ -150,12 +154,14 @@ def _without_local_path(lesson: Lesson) -> Lesson:
     return replace(lesson, deck=replace(deck, path=f"/{path.parent.name}/{path.name}"))
 
 
-def _pictures() -> Files:
+def _render_loading_screenshots() -> FilesByPath:
     """Draw the Overview at the moment at which the live page starts."""
-    link, view = Link(), ClusterView()
+    link, view = ReplayLink(), ClusterView()
     session = WatchSession(link.setup)
     while session.simulation.world.now < link.shown_from:
-        view = fold(view, session.handle_command(Play(link.shown_from, 3_600 * SECOND)).facts)
+        view = fold(
+            view, session.handle_command(AdvanceTime(link.shown_from, 3_600 * SECOND)).facts
+        )
     line = TimelineStatus(START, link.shown_from, live=True, following=True)
     scene = Scene(view, line.end, source="sim", line=line, exported=True, simulated_nodes=True)
     scene = replace(scene, unsupported=UNSUPPORTED)

@@ -6,14 +6,15 @@ import argparse
 import shlex
 from pathlib import Path
 
+from cluster.errors import ExitStatus
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import Commands
 
 
-def add(commands: Commands) -> None:
+def add_site_command(commands: Commands) -> None:
     text = "Build a static web site with the live cluster, the lessons and the manual"
-    parser = commands.add("site", site, text)
+    parser = commands.add("site", run_site_command, text)
     parser.epilog = "The build requires Node.js. The first build also downloads pinned packages with npm and pip."
     parser.add_argument(
         "directory",
@@ -29,14 +30,16 @@ def add(commands: Commands) -> None:
     )
 
 
-def site(args: argparse.Namespace) -> int:
-    from talk.site.build import LAYOUT, build_site, site_lessons
-    from talk.site.output import check_free, write_site
+def run_site_command(args: argparse.Namespace) -> ExitStatus:
+    from talk.site.build import LAYOUT, build_site, load_site_lessons
+    from talk.site.output import check_safe_to_write, write_site
 
     directory: Path = args.directory
     try:
-        check_free(directory, LAYOUT)  # Report conflicts before the build, which takes minutes.
-        lessons = site_lessons(args.lessons)
+        check_safe_to_write(
+            directory, LAYOUT
+        )  # Report conflicts before the build, which takes minutes.
+        lessons = load_site_lessons(args.lessons)
         files = build_site(lessons, print_streaming_line)
         write_site(directory, files)
     except OSError as error:

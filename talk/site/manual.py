@@ -58,12 +58,10 @@ def build_manual(out: Path, stop: Event | None = None) -> None:
     (out / HANDOUT).write_text(with_site_links(page, "../"), "utf-8")
 
 
-def with_site_links(page: str, top: str) -> str:
-    """Add links to the rest of the site to an exported page. `top` is the path to the site's root."""
-    links = (
-        f'<a href="{top}index.html">Live cluster</a> · <a href="{top}manual/index.html">Manual</a>'
-    )
-    return page.replace(
+def with_site_links(html: str, root_url: str) -> str:
+    """Add links to the rest of the site to an exported page. `root_url` is the path to the site's root."""
+    links = f'<a href="{root_url}index.html">Live cluster</a> · <a href="{root_url}manual/index.html">Manual</a>'
+    return html.replace(
         "<body>", f'<body>\n<p style="margin: .5rem; text-align: right">{links}</p>', 1
     )
 
@@ -80,7 +78,7 @@ def build_pages(out: Path, stop: Event | None = None) -> None:
         _copy_pages(project / "docs")
         index = (project / "docs" / "README.md").read_text("utf-8")
         config = project / "mkdocs.yml"
-        config.write_text(_CONFIG + yaml.safe_dump({"nav": _navigation(index)}), "utf-8")
+        config.write_text(_CONFIG + yaml.safe_dump({"nav": _parse_navigation(index)}), "utf-8")
         build = (sys.executable, "-Pm", "zensical", "build", "--strict", "-f", str(config))
         run_tool("build the manual", *build, directory=project, stop=stop)
         shutil.copytree(project / "site", out, dirs_exist_ok=True)
@@ -104,15 +102,15 @@ def _copy_pages(docs: Path) -> None:
             shutil.copyfile(path, target)
 
 
-def adapt_for_site(text: str, name: str) -> str:
-    """Adapt the page at the path `name` in the manual. A command that opens a shared run gets a link
+def adapt_for_site(markdown: str, page_path: str) -> str:
+    """Adapt the page at the path `page_path` in the manual. A command that opens a shared run gets a link
     to the live cluster, and a link to a source file becomes plain text.
     """
-    top = "../" * name.count("/")
+    top = "../" * page_path.count("/")
 
     def replace_link(link: re.Match[str]) -> str:
         label, target, fragment = link.groups("")
-        path = posixpath.normpath(posixpath.join(posixpath.dirname(name), target))
+        path = posixpath.normpath(posixpath.join(posixpath.dirname(page_path), target))
         if path in IMPORTED_PAGES:
             return f"[{label}]({top}{IMPORTED_PAGES[path]}{fragment})"
         return label if path.startswith("../") else link[0]
@@ -121,7 +119,7 @@ def adapt_for_site(text: str, name: str) -> str:
         link = f'<a class="md-button md-button--primary" href="{top}../index.html{escape(command[1])}">'
         return f"{command[0]}\n\n<p>{link}Run this scenario in your browser</a></p>"
 
-    return SCENARIO.sub(add_button, _LINK.sub(replace_link, _indent_lists(text)))
+    return SCENARIO.sub(add_button, _LINK.sub(replace_link, _indent_lists(markdown)))
 
 
 def _indent_lists(text: str) -> str:
@@ -148,11 +146,11 @@ def _indent_lists(text: str) -> str:
     )
 
 
-def _navigation(index: str) -> list[dict[str, Any]]:
-    """Return the navigation tree, with a section for each row of the table in `index`."""
+def _parse_navigation(index_markdown: str) -> list[dict[str, Any]]:
+    """Return the navigation tree, with a section for each row of the table in `index_markdown`."""
     sections = [
         {goal: [{title: path} for title, path in re.findall(r"\[([^\]]+)\]\(([^)]+)\)", links)]}
-        for goal, links in re.findall(r"(?m)^\| (.+?) \| (\[.+) \|$", index)
+        for goal, links in re.findall(r"(?m)^\| (.+?) \| (\[.+) \|$", index_markdown)
     ]
     return [
         {"Contents": "README.md"},

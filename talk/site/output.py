@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from talk.site.vendor import Files
+from talk.site.vendor import FilesByPath
 from tui.cli.errors import EXIT_USAGE, CommandError
 
 RECORD: Final = ".masterless-site"
@@ -18,11 +18,11 @@ NO_JEKYLL: Final = ".nojekyll"
 """The file that makes GitHub Pages serve the files unchanged. Its content doesn't matter."""
 
 
-def _entry(name: str, data: bytes) -> str:
+def _checksum_line(name: str, data: bytes) -> str:
     return f"{sha256(data).hexdigest()}  {name}\n"
 
 
-def _own_files(directory: Path) -> dict[str, str]:
+def _generated_file_checksums(directory: Path) -> dict[str, str]:
     """Return the entries of the files that a build wrote, and that have not changed since."""
     record, own = directory / RECORD, dict[str, str]()
     lines = record.read_text("utf-8", "replace").splitlines(True) if record.is_file() else []
@@ -32,21 +32,21 @@ def _own_files(directory: Path) -> dict[str, str]:
         if (
             path.is_file()
             and _is_inside(directory, name)
-            and line == _entry(name, path.read_bytes())
+            and line == _checksum_line(name, path.read_bytes())
         ):
             own[name] = line
     return own
 
 
-def _is_inside(directory: Path, name: str) -> bool:
+def _is_inside(directory: Path, relative_path: str) -> bool:
     """Return whether a path stays in the directory, without following a symbolic link."""
-    real = (directory / name).resolve()
-    return real == directory.resolve() / name and real.is_relative_to(directory.resolve())
+    real = (directory / relative_path).resolve()
+    return real == directory.resolve() / relative_path and real.is_relative_to(directory.resolve())
 
 
-def check_free(directory: Path, names: Iterable[str]) -> None:
+def check_safe_to_write(directory: Path, names: Iterable[str]) -> None:
     """Raise `CommandError` if writing one of these files would fail, or destroy a file of the user."""
-    own = _own_files(directory)
+    own = _generated_file_checksums(directory)
     for name in names:
         parent = next(path for path in (directory / name).parents if os.path.lexists(path))
         if not (parent.is_dir() and os.access(parent, os.W_OK | os.X_OK)):
@@ -56,12 +56,15 @@ def check_free(directory: Path, names: Iterable[str]) -> None:
             raise CommandError(message, EXIT_USAGE)
 
 
-def write_site(directory: Path, files: Files) -> None:
+def write_site(directory: Path, files: FilesByPath) -> None:
     """Write the files, and delete the unchanged files of an earlier build that are no longer needed."""
-    if (directory / NO_JEKYLL).exists() and NO_JEKYLL not in _own_files(directory):
+    if (directory / NO_JEKYLL).exists() and NO_JEKYLL not in _generated_file_checksums(directory):
         files = {name: data for name, data in files.items() if name != NO_JEKYLL}
-    check_free(directory, files)
-    own, entries = _own_files(directory), [_entry(*file) for file in files.items()]
+    check_safe_to_write(directory, files)
+    own, entries = (
+        _generated_file_checksums(directory),
+        [_checksum_line(*file) for file in files.items()],
+    )
     # Until the end, the record has both versions, so an interrupted build can be repeated.
     _write_atomically(directory, RECORD, "".join((*own.values(), *entries)).encode())
     for name, data in files.items():

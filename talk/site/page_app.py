@@ -50,7 +50,7 @@ class PageStatus(Struct, frozen=True):
     """What the page's button for that key does. It is empty if the button is disabled."""
 
 
-def describe_lesson_list(status: PageStatus, menu: LessonMenu) -> PageStatus:
+def status_with_lesson_menu(status: PageStatus, menu: LessonMenu) -> PageStatus:
     """Return `status` with the text and the button for the highlighted lesson."""
     lesson, label = menu.lesson, "Open this lesson."
     texts = (
@@ -73,11 +73,11 @@ class PageApp(MasterlessApp):
     def scene(self, now: int) -> Scene:
         return replace(super().scene(now), unsupported=UNSUPPORTED)
 
-    def do(self, action: Action) -> None:
+    def perform_action(self, action: Action) -> None:
         if action in NEEDS_A_TERMINAL:
             self.state.show_notice(NEEDS_A_TERMINAL[action])
         else:
-            super().do(action)
+            super().perform_action(action)
 
     def leave(self) -> None:
         """Stop the cluster, after which the page starts the other app."""

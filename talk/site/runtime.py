@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 from zipfile import ZipFile, ZipInfo
 
-from talk.site.vendor import Files, cache_directory, run_tool, scratch_directory
+from talk.site.vendor import FilesByPath, cache_directory, run_tool, scratch_directory
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 STANDARD_LIBRARY: Final = "/lib/python314.zip"
@@ -49,23 +49,23 @@ try {
 """
 
 
-def pack_runtime(node: str, pyodide: Files, extra: Files) -> Files:
+def pack_runtime(nodejs_path: str, pyodide: FilesByPath, extra_files: FilesByPath) -> FilesByPath:
     """Return the compressed files, named as the worker requests them.
 
-    `node` is the path of Node.js, and `extra` has the files to install beside the project's packages.
+    `nodejs_path` is the path of Node.js, and `extra_files` has the files to install beside the project's packages.
     """
-    app = extra | {
+    app = extra_files | {
         path.relative_to(ROOT).as_posix(): path.read_bytes()
         for package in ("cluster", "tui", "talk")
         for path in sorted((ROOT / package).rglob("*"))
         if path.suffix in (".py", ".tsv") and "talk/elixir/" not in path.as_posix()
     }
-    bytecode, early = _precompile(node, pyodide, app)
+    bytecode, early = _bytecode_and_boot_packages(nodejs_path, pyodide, app)
     with ZipFile(BytesIO(pyodide["python_stdlib.zip"])) as source:
         library = {name: source.read(name) for name in source.namelist() if name[-1] != "/"}
-    app = _select(app, "/app", bytecode)
+    app = _select_files_to_ship(app, "/app", bytecode)
     with ZipFile(stored := BytesIO(), "w") as archive:
-        for name, data in _select(library, STANDARD_LIBRARY, bytecode).items():
+        for name, data in _select_files_to_ship(library, STANDARD_LIBRARY, bytecode).items():
             if re.split("[/.]", name)[0] in early:
                 archive.writestr(ZipInfo(name), data)
             else:
@@ -80,7 +80,9 @@ def pack_runtime(node: str, pyodide: Files, extra: Files) -> Files:
     return packed | {"app": lzma.compress(b"".join((index, b"\n", *app.values())), filters=filters)}
 
 
-def _precompile(node: str, pyodide: Files, app: Files) -> tuple[Files, list[str]]:
+def _bytecode_and_boot_packages(
+    nodejs_path: str, pyodide: FilesByPath, app: FilesByPath
+) -> tuple[FilesByPath, list[str]]:
     """Return the bytecode of the modules that the page imports, by the path of their source, and the
     names of the packages that Python needs before it can unpack the app.
     """
@@ -92,15 +94,22 @@ def _precompile(node: str, pyodide: Files, app: Files) -> tuple[Files, list[str]
                 path = directory / folder / name
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(data)
-        command = (node, "--input-type=module", "--eval", _PRECOMPILE, str(directory), str(cache))
+        command = (
+            nodejs_path,
+            "--input-type=module",
+            "--eval",
+            _PRECOMPILE,
+            str(directory),
+            str(cache),
+        )
         run_tool("compile the Python modules with Node.js", *command, directory=directory)
         compiled, early = json.loads((directory / "app/compiled.json").read_text("utf-8"))
     return {source: (cache / target).read_bytes() for source, target in compiled.items()}, early
 
 
-def _select(files: Files, directory: str, bytecode: Files) -> Files:
+def _select_files_to_ship(files: FilesByPath, directory: str, bytecode: FilesByPath) -> FilesByPath:
     """Replace the compiled files of a directory with their bytecode, and remove the unused ones."""
-    selected: Files = {}
+    selected: FilesByPath = {}
     for name, data in files.items():
         if (code := bytecode.get(f"{directory}/{name}")) is not None:
             selected[f"{name}c"] = code

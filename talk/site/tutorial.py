@@ -10,23 +10,23 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from talk.learn.app import TutorialApp
-from talk.learn.backends import PacedLessonBackend
+from talk.learn.backends import RealTimeSimLessonBackend
 from talk.learn.card_text import card_sections, next_key_prompt
 from talk.learn.cli import SEED
 from talk.learn.controls import control_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
-from talk.pictures.animations import Film
+from talk.pictures.animations import BroadcastTraces
 from talk.site.bridge import PROGRESS_FILE, Page
-from talk.site.page_app import PageApp, PageStatus, describe_lesson_list
+from talk.site.page_app import PageApp, PageStatus, status_with_lesson_menu
 from tui.draw.themes import AppearanceOptions
 from tui.keys import BOUND
 from tui.scene import Scene
 
 
 @cache
-def load_lessons() -> tuple[Sequence[Lesson], Film]:
+def load_lessons() -> tuple[Sequence[Lesson], BroadcastTraces]:
     """Return the lessons that the build has parsed, and the animation that it has simulated."""
     return pickle.loads(Path("/app/lessons.pickle").read_bytes())
 
@@ -44,17 +44,17 @@ class PageTutorial(PageApp, TutorialApp):
         """Press the key that the card asks for. For a write, Enter fills in the whole command."""
         status = self.status(self.displayed_scene())
         key = status.prompt[0]
-        if not status.button or self.faults.busy or self.keys.operations.busy:
+        if not status.button or self.faults.is_injecting or self.keys.operations.busy:
             return
-        if self.command_line.line is not None:
-            self.command_line.key("enter", None)
+        if self.command_line.input_line is not None:
+            self.command_line.handle_key("enter", None)
         else:
             self.action_do("run" if key == "w" else BOUND.get(key, "run"))
 
     def status(self, scene: Scene) -> PageStatus:
         status = replace(super().status(scene), mode="tutorial", live=True)
         if self.in_menu:
-            return describe_lesson_list(status, self.menu)
+            return status_with_lesson_menu(status, self.menu)
         if (session := self.session) is None or self._is_starting():
             return status
         state = session.state
@@ -83,7 +83,7 @@ class PageTutorial(PageApp, TutorialApp):
         )
 
 
-def _open_progress(page: Page) -> CompletedLessons:
+def _load_completed_lessons(page: Page) -> CompletedLessons:
     """Return the completed lessons. The page stores each change in the browser."""
     return CompletedLessons(
         PROGRESS_FILE, lambda: page.send("progress", text=PROGRESS_FILE.read_text("utf-8"))
@@ -92,16 +92,20 @@ def _open_progress(page: Page) -> CompletedLessons:
 
 def create_lesson_list(page: Page) -> LessonMenu:
     """Create the list of lessons that opens over the running cluster."""
-    return LessonMenu(load_lessons()[0], _open_progress(page))
+    return LessonMenu(load_lessons()[0], _load_completed_lessons(page))
 
 
-def create_tutorial(page: Page, number: int, appearance: AppearanceOptions) -> PageTutorial:
+def create_tutorial(page: Page, lesson_number: int, appearance: AppearanceOptions) -> PageTutorial:
     """Create the tutorial. It starts the lesson with this number, or else shows the list."""
     lessons, film = load_lessons()
-    first = next((lesson for lesson in lessons if lesson.number == number), None)
-    if number and first is None:
-        page.send("warning", text=f"This site has no lesson {number}. Choose one from the list.")
-    completed = _open_progress(page)
-    app = PageTutorial(lessons, first, lambda: PacedLessonBackend(SEED), completed, appearance)
+    first = next((lesson for lesson in lessons if lesson.number == lesson_number), None)
+    if lesson_number and first is None:
+        page.send(
+            "warning", text=f"This site has no lesson {lesson_number}. Choose one from the list."
+        )
+    completed = _load_completed_lessons(page)
+    app = PageTutorial(
+        lessons, first, lambda: RealTimeSimLessonBackend(SEED), completed, appearance
+    )
     app.animations.film = film
     return app

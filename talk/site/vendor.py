@@ -24,7 +24,7 @@ from platformdirs import user_cache_path
 from cluster.lab.processes import CleanupProcess
 from tui.cli.errors import EXIT_FAILURE, CommandError
 
-Files = dict[str, bytes]
+FilesByPath = dict[str, bytes]
 """File contents by relative path."""
 PYODIDE_PYTHON: Final = "3.14"
 PYODIDE_NOTICE: Final = """\
@@ -40,7 +40,7 @@ _REMOVAL_S: Final = 600.0
 """Longest wait for the removal of a scratch directory, which can have thousands of files."""
 
 
-class Pin(NamedTuple):
+class PinnedPackage(NamedTuple):
     tool: str
     name: str
     version: str
@@ -48,19 +48,19 @@ class Pin(NamedTuple):
     platform: str = ""
 
 
-def read_pins() -> list[Pin]:
+def read_pins() -> list[PinnedPackage]:
     lines = Path(__file__).with_name("pins.txt").read_text("utf-8").splitlines()
-    return [Pin(*line.split()) for line in lines if not line.startswith("#")]
+    return [PinnedPackage(*line.split()) for line in lines if not line.startswith("#")]
 
 
 def cache_directory() -> Path:
     return user_cache_path("masterless") / "site"
 
 
-def require_program(name: str, advice: str) -> str:
+def require_program_path(name: str, install_hint: str) -> str:
     """Return the path of a program. Raise `CommandError` if it isn't installed."""
     if (path := shutil.which(name)) is None:
-        raise CommandError(f"building the site requires {name}. {advice}", EXIT_FAILURE)
+        raise CommandError(f"building the site requires {name}. {install_hint}", EXIT_FAILURE)
     return path
 
 
@@ -73,7 +73,7 @@ def scratch_directory(parent: Path | None = None) -> Generator[Path]:
     cleanup = CleanupProcess()
     try:
         cleanup.register_directory(path)
-        cleanup.register_variable(f"TMPDIR={path}")
+        cleanup.register_processes_by_env(f"TMPDIR={path}")
         path.mkdir(0o700, parents=True)
         yield path
     finally:
@@ -103,15 +103,15 @@ def run_tool(purpose: str, *command: str, directory: Path, stop: Event | None = 
         raise CommandError(message, EXIT_FAILURE)
 
 
-def fetch(pin: Pin, report: Callable[[str], None]) -> Files:
+def fetch_package(pin: PinnedPackage, on_progress: Callable[[str], None]) -> FilesByPath:
     """Return the files of a package. It is downloaded unless the cache has an undamaged copy."""
     path = cache_directory() / pin.digest
-    if not _is_verified(path, pin):
+    if not _matches_pinned_hash(path, pin):
         command = _download_command(pin)
-        report(f"Fetching {pin.name} {pin.version} with {pin.tool}")
+        on_progress(f"Fetching {pin.name} {pin.version} with {pin.tool}")
         with scratch_directory(path.parent) as directory:
             run_tool(f"fetch {pin.name} with {pin.tool}", *command, directory=directory)
-            found = [file for file in directory.iterdir() if _is_verified(file, pin)]
+            found = [file for file in directory.iterdir() if _matches_pinned_hash(file, pin)]
             if not found:
                 message = f"the download of {pin.name} {pin.version} does not have its pinned SHA-256 hash. Check which registry {pin.tool} uses."
                 raise CommandError(message, EXIT_FAILURE)
@@ -127,24 +127,24 @@ def fetch(pin: Pin, report: Callable[[str], None]) -> Files:
         }
 
 
-def _is_verified(path: Path, pin: Pin) -> bool:
+def _matches_pinned_hash(path: Path, pin: PinnedPackage) -> bool:
     return path.is_file() and sha256(path.read_bytes()).hexdigest() == pin.digest
 
 
-def _download_command(pin: Pin) -> list[str]:
+def _download_command(pin: PinnedPackage) -> list[str]:
     if pin.tool == "npm":
-        npm = require_program("npm", "Install Node.js, which includes it.")
+        npm = require_program_path("npm", "Install Node.js, which includes it.")
         return [npm, "pack", "--ignore-scripts", "--loglevel=error", f"{pin.name}@{pin.version}"]
     if find_spec("pip") is not None:
         pip = [sys.executable, "-m", "pip"]
     else:
-        pip = [shutil.which("pip3") or require_program("pip", "Install Python's pip package.")]
+        pip = [shutil.which("pip3") or require_program_path("pip", "Install Python's pip package.")]
     target = ["--platform", pin.platform, "--python-version", PYODIDE_PYTHON]
     options = ["--quiet", "--disable-pip-version-check", "--no-deps", "--only-binary=:all:"]
     return [*pip, "download", *options, *target, f"{pin.name}=={pin.version}"]
 
 
-def licence_notices(packages: dict[Pin, Files]) -> str:
+def licence_notices(packages: dict[PinnedPackage, FilesByPath]) -> str:
     """Return the licence of each package, as one text."""
     sections = ["This site includes the packages below. The manual's are in manual/licenses.txt.\n"]
     for pin, files in packages.items():

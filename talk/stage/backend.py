@@ -12,12 +12,13 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from cluster.experiments.pairs.model import PairRecord
+from cluster.config import TimeUs
+from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from talk.deck.model import Act, ClusterSpec
 from tui.view.model import ClusterView
 
-Progress = Callable[[str], None]
+ProgressSink = Callable[[str], None]
 """A callback that receives short progress messages for the presenter."""
 AwaitedActionText = str
 IsNewCluster = bool
@@ -32,12 +33,12 @@ class TalkBackendError(Exception):
     """A backend can't prepare a cluster or perform an action."""
 
 
-class ActResult(Struct, frozen=True):
+class ActionResult(Struct, frozen=True):
     """The result of an action that a backend performed."""
 
     message: str
     """A past-tense description of what was done."""
-    pair_record: PairRecord | None = None
+    pair_record: ExperimentRecord | None = None
     """The experiment's result, if the action was `play`."""
 
 
@@ -57,19 +58,19 @@ class TalkBackend(Protocol):
         ...
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         """The cluster's current time, in microseconds."""
         ...
 
     @property
-    def stretch(self) -> float:
+    def stretch(self) -> SlowdownFactor:
         """How many times slower than planned this machine is running. The value is at least 1, and
         timeouts are multiplied by it.
         """
         ...
 
     @property
-    def stands(self) -> str | None:
+    def stands(self) -> AwaitedActionText | None:
         """The action that a paused recording is waiting for, such as "kill n4".
 
         Playback resumes when the slide's script requests that action. The value is an empty string
@@ -82,8 +83,8 @@ class TalkBackend(Protocol):
         ...
 
     async def prepare(
-        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
-    ) -> bool:
+        self, spec: ClusterSpec, *, fresh: bool, progress: ProgressSink, slide: int = 0
+    ) -> IsNewCluster:
         """Get a cluster ready for slide number `slide`. The cluster matches `spec`, has converged
         and has no faults.
 
@@ -96,7 +97,7 @@ class TalkBackend(Protocol):
         """Return the initial state of a new cluster, before any of its events have been applied."""
         ...
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         """Perform a cue's action on the cluster. Raise `TalkBackendError` on failure."""
         ...
 

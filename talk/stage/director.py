@@ -1,8 +1,8 @@
 """The state machine that tracks the current slide, its revealed steps and the progress of its cues.
 
-The inputs are key presses, finished actions and clock ticks. The outputs are commands (`Order`) to
+The inputs are key presses, finished actions and clock ticks. The outputs are commands (`StageCommand`) to
 prepare a cluster, perform an action or switch to the recording. The director does no I/O and
-evaluates conditions through `StageMoment.met`, so the same deck runs on real processes, in virtual
+evaluates conditions through `StageStatus.met`, so the same deck runs on real processes, in virtual
 time and from a recording, and tests can use random decks and keys.
 
 When the presenter returns to a slide, its cues wait for a key press, so that no fault is repeated
@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from talk.deck.grammar.conditions import node_number
+from talk.deck.grammar.conditions import parse_node_number
 from talk.deck.model import (
     Act,
     ClusterSpec,
@@ -36,16 +36,16 @@ from talk.deck.model import (
     Wait,
     is_in_main_sequence,
 )
-from talk.deck.versions import has_same_live_content, matching_slide_index
-from talk.stage.claims import describe_predicate, retarget_predicate
+from talk.deck.versions import has_same_demo, matching_slide_index
+from talk.stage.claims import describe_predicate, rename_predicate_nodes
 
 # --- inputs and commands ---------------------------------------------------------------------------
 
-State = Literal["pending", "running", "waiting", "holding", "late", "done", "failed", "skipped"]
-OVER: Final[frozenset[State]] = frozenset({"done", "failed", "skipped"})
+CueState = Literal["pending", "running", "waiting", "holding", "late", "done", "failed", "skipped"]
+OVER: Final[frozenset[CueState]] = frozenset({"done", "failed", "skipped"})
 
 
-class StageMoment(Struct, frozen=True):
+class StageStatus(Struct, frozen=True):
     """The current time and cluster state, as passed to `Director` with each event."""
 
     now: int
@@ -59,7 +59,7 @@ class StageMoment(Struct, frozen=True):
     None while the clock is running.
     """
 
-    def is_paused_for(self, run: CueRun) -> bool:
+    def is_replay_waiting_for(self, run: CueRun) -> bool:
         """Return whether a recording is paused until this cue (a slide's script) performs its next
         action.
 
@@ -73,7 +73,7 @@ class StageMoment(Struct, frozen=True):
         return ahead is not None and ahead.command_text == self.paused_at
 
 
-class Prepare(Struct, frozen=True, tag="prepare"):
+class PrepareCluster(Struct, frozen=True, tag="prepare"):
     """A command to prepare the cluster for a slide. The caller reports the result with
     `Director.on_cluster_prepared`.
     """
@@ -87,7 +87,7 @@ class Prepare(Struct, frozen=True, tag="prepare"):
     """Number of the slide that needs the cluster."""
 
 
-class Perform(Struct, frozen=True, tag="perform"):
+class PerformAction(Struct, frozen=True, tag="perform"):
     """A command to perform an action on the cluster. The caller reports the result with
     `Director.on_action_result`.
     """
@@ -96,14 +96,14 @@ class Perform(Struct, frozen=True, tag="perform"):
     act: Act
 
 
-class Enter(Struct, frozen=True, tag="enter"):
+class SlideEntered(Struct, frozen=True, tag="enter"):
     """A notification that a slide has started. The slide's claims are measured from this moment."""
 
     slide: int
     """Index of the slide in the deck."""
 
 
-class Finish(Struct, frozen=True, tag="finish"):
+class FirstActionDone(Struct, frozen=True, tag="finish"):
     """A notification that the first action of a cue has finished. The deadlines of claims that
     refer to the cue start at this moment.
     """
@@ -113,7 +113,7 @@ class Finish(Struct, frozen=True, tag="finish"):
     alias: str
 
 
-class FallBack(Struct, frozen=True, tag="fall back"):
+class SwitchToRecording(Struct, frozen=True, tag="fall back"):
     """A command to switch from the live cluster to the backup recording. The talk stays at the
     current slide and step.
     """
@@ -122,14 +122,14 @@ class FallBack(Struct, frozen=True, tag="fall back"):
     reason: str
 
 
-Order = Prepare | Perform | Enter | Finish | FallBack
+StageCommand = PrepareCluster | PerformAction | SlideEntered | FirstActionDone | SwitchToRecording
 
 
 class CueRun(Struct, frozen=True):
     """The progress of one cue on the current slide."""
 
     cue: Cue
-    state: State = "pending"
+    state: CueState = "pending"
     at: int = 0
     """Index of the current step."""
     began: int = 0
@@ -182,11 +182,11 @@ TURN_MAX: Final = 64
 """Maximum number of consecutive display steps that a cue runs for one input."""
 
 
-Waits = Literal["key", "cue", "cluster", "end"]
+WaitReason = Literal["key", "cue", "cluster", "end"]
 CueIndexesToRetry = list[int]
 
 
-def _retarget_step(step: Step, replacements: Mapping[str, str]) -> Step:
+def _rename_step_nodes(step: Step, replacements: Mapping[str, str]) -> Step:
     """Return a copy of a step with its node names replaced according to `replacements`."""
     match step:
         case Act(args=args):
@@ -195,7 +195,7 @@ def _retarget_step(step: Step, replacements: Mapping[str, str]) -> Step:
             )
             return replace(step, args=tuple(named))
         case Wait(predicate=predicate):
-            return replace(step, predicate=retarget_predicate(predicate, replacements))
+            return replace(step, predicate=rename_predicate_nodes(predicate, replacements))
         case _:
             return step
 
@@ -230,12 +230,12 @@ class Director:
         visits as stale.
         """
         self.every = False
-        """Whether to issue `Prepare` for every slide, which a recording needs in order to seek."""
+        """Whether to issue `PrepareCluster` for every slide, which a recording needs in order to seek."""
         self._revisited = False
         self._return_index: int | None = None
         """Index of the main-sequence slide to return to after a question or the appendix."""
         self._skip_warned_at: int | None = None
-        self._orders: list[Order] = []
+        self._orders: list[StageCommand] = []
 
     @property
     def slide(self) -> Slide:
@@ -248,7 +248,7 @@ class Director:
         return max(numbers, default=len(self.deck.slides))
 
     @property
-    def part_number(self) -> int:
+    def section_number(self) -> int:
         """The number of the current part of the talk, counted from 1, or 0 before the first part."""
         return sum(bool(slide.part) for slide in self.deck.slides[: self.place + 1])
 
@@ -276,7 +276,7 @@ class Director:
         """
         return self._revisited
 
-    def wait_reason(self) -> Waits:
+    def wait_reason(self) -> WaitReason:
         """Return what the talk is waiting for: a key press, a running script (cue) or the cluster.
 
         A talk that has ended waits for nothing.
@@ -302,22 +302,22 @@ class Director:
     # --- key presses -----------------------------------------------------------------------------
 
     def go_to_slide(
-        self, slide_index: int, moment: StageMoment, *, returning: bool = False
-    ) -> list[Order]:
-        """Open the slide at index `slide_index`. If `returning` is set, reveal all its text and make its cues
+        self, slide_index: int, moment: StageStatus, *, is_revisit: bool = False
+    ) -> list[StageCommand]:
+        """Open the slide at index `slide_index`. If `is_revisit` is set, reveal all its text and make its cues
         wait for a key press.
         """
         if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
-        self._open_slide(slide_index, moment, returning=returning)
+        self._open_slide(slide_index, moment, is_revisit=is_revisit)
         return self._take_commands()
 
-    def restart_slide(self, moment: StageMoment) -> list[Order]:
+    def restart_slide(self, moment: StageStatus) -> list[StageCommand]:
         """Restart the current slide on a new cluster."""
-        self._open_slide(self.place, moment, fresh=True)
+        self._open_slide(self.place, moment, new_cluster=True)
         return self._take_commands()
 
-    def replace_deck(self, deck: Deck, slide_index: int, moment: StageMoment) -> list[Order]:
+    def replace_deck(self, deck: Deck, slide_index: int, moment: StageStatus) -> list[StageCommand]:
         """Switch to an edited deck, and continue on the slide at index `slide_index`.
 
         If the edit changed the slide's live demo, the slide restarts, but text that was already
@@ -327,12 +327,14 @@ class Director:
         if self._return_index is not None:
             self._return_index = matching_slide_index(self.deck, self._return_index, deck)
         self.deck, self.place = deck, slide_index
-        if not has_same_live_content(old, self.slide):
-            self._open_slide(slide_index, moment, fresh=self.dirty and not self.slide.is_static)
+        if not has_same_demo(old, self.slide):
+            self._open_slide(
+                slide_index, moment, new_cluster=self.dirty and not self.slide.is_static
+            )
         self.step = self.slide.steps if step == old.steps else min(step, self.slide.steps)
         return self._take_commands()
 
-    def step_forward(self, moment: StageMoment) -> list[Order]:
+    def step_forward(self, moment: StageStatus) -> list[StageCommand]:
         """Advance the talk by one step. Do the first of these that is possible:
 
         - Resume a script (cue) that is waiting for a key press.
@@ -343,7 +345,7 @@ class Director:
         self._step_forward(moment)
         return self._take_commands()
 
-    def step_backward(self, moment: StageMoment) -> list[Order]:
+    def step_backward(self, moment: StageStatus) -> list[StageCommand]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
         self.notice = ""
         before = [i for i in range(self.place) if is_in_main_sequence(self.deck.slides[i])]
@@ -352,12 +354,12 @@ class Director:
         if self.step > 0:
             self.step -= 1
         elif before:
-            self._open_slide(before[-1], moment, returning=True)
+            self._open_slide(before[-1], moment, is_revisit=True)
         else:
             self.notice = AT_FIRST_SLIDE
         return self._take_commands()
 
-    def _step_forward(self, moment: StageMoment) -> None:
+    def _step_forward(self, moment: StageStatus) -> None:
         self.notice = ""
         if self.place < 0:
             self._open_slide(0, moment)
@@ -365,22 +367,22 @@ class Director:
         if self.preparing and not (self.slide.is_static and self.step < self.slide.steps):
             self.notice = TOO_SOON
             return
-        holding = self._find_cue("holding")
+        holding = self._first_cue_index_in("holding")
         if holding is not None:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
         elif (pending := self._next_keypress_cue_index()) is not None:
             self._start_cue(pending, moment)
-        elif (busy := self._find_cue("running", "waiting", "late")) is not None:
+        elif (busy := self._first_cue_index_in("running", "waiting", "late")) is not None:
             self._request_cue_skip(busy, moment)
         elif (following := self._next_slide_index()) is not None:
             returns = following == self._return_index and not is_in_main_sequence(self.slide)
-            self._open_slide(following, moment, returning=returns)
+            self._open_slide(following, moment, is_revisit=returns)
         else:
             self.notice = AT_LAST_SLIDE
 
-    def _request_cue_skip(self, cue_index: int, moment: StageMoment) -> None:
+    def _request_cue_skip(self, cue_index: int, moment: StageStatus) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
         skips the cue.
         """
@@ -421,14 +423,20 @@ class Director:
     # --- letting the audience choose a node -----------------------------------------------------------
 
     @property
-    def target_node(self) -> str:
+    def next_action_node(self) -> str:
         """The node that the next key press will act on, or an empty string."""
-        if self.preparing or self.step < self.slide.steps or self._find_cue("holding") is not None:
+        if (
+            self.preparing
+            or self.step < self.slide.steps
+            or self._first_cue_index_in("holding") is not None
+        ):
             return ""
         number = self._next_keypress_cue_index()
         steps = self.runs[number].cue.steps if number is not None else ()
         acts = (step for step in steps if isinstance(step, Act))
-        return next((act.args[0] for act in acts if act.args and node_number(act.args[0])), "")
+        return next(
+            (act.args[0] for act in acts if act.args and parse_node_number(act.args[0])), ""
+        )
 
     def set_target_node(self, node: str) -> None:
         """Make the slide's pending scripts (cues) act on `node` instead of their current target.
@@ -436,10 +444,10 @@ class Director:
         The two names are swapped. For example, redirecting from n4 to n2 also turns each n2 into
         n4.
         """
-        swap = {self.target_node: node, node: self.target_node}
+        swap = {self.next_action_node: node, node: self.next_action_node}
         for index, run in enumerate(self.runs):
             if run.state == "pending":
-                steps = tuple(_retarget_step(step, swap) for step in run.cue.steps)
+                steps = tuple(_rename_step_nodes(step, swap) for step in run.cue.steps)
                 self.runs[index] = replace(run, cue=replace(run.cue, steps=steps))
 
     # --- switching backends -------------------------------------------------------------------------
@@ -468,19 +476,19 @@ class Director:
 
     # --- events ----------------------------------------------------------------------------------
 
-    def on_cluster_prepared(self, moment: StageMoment, error: str = "") -> list[Order]:
+    def on_cluster_prepared(self, moment: StageStatus, error: str = "") -> list[StageCommand]:
         """Handle the end of cluster preparation. `error` is the error message if it failed."""
         self.preparing = False
         self.prepare_error = self.notice = error
         if error:
             self.need = None
-            self._orders.append(FallBack(self.place, error))
+            self._orders.append(SwitchToRecording(self.place, error))
         self._enter_slide(moment)
         return self._take_commands()
 
     def on_action_result(
-        self, cue_index: int, moment: StageMoment, message: str, *, succeeded: bool = True
-    ) -> list[Order]:
+        self, cue_index: int, moment: StageStatus, message: str, *, succeeded: bool = True
+    ) -> list[StageCommand]:
         """Handle the result of a cue's action. `message` describes the result, and `succeeded` is false if
         the action failed.
         """
@@ -495,7 +503,7 @@ class Director:
                 self._advance_cue(cue_index, moment)
         return self._take_commands()
 
-    def tick(self, moment: StageMoment) -> list[Order]:
+    def tick(self, moment: StageStatus) -> list[StageCommand]:
         if not self.preparing:
             for number, run in enumerate(self.runs):
                 if run.state == "pending" and self._is_triggered(run.cue, moment):
@@ -504,7 +512,7 @@ class Director:
                 self._poll_cue(number, moment)
         return self._take_commands()
 
-    def _is_triggered(self, cue: Cue, moment: StageMoment) -> bool:
+    def _is_triggered(self, cue: Cue, moment: StageStatus) -> bool:
         if self._revisited:
             return False
         match cue.trigger.kind:
@@ -518,7 +526,7 @@ class Director:
             case "key":
                 return False
 
-    def _poll_cue(self, cue_index: int, moment: StageMoment) -> None:
+    def _poll_cue(self, cue_index: int, moment: StageStatus) -> None:
         """Check whether a waiting script (cue) can continue.
 
         The cue continues if its condition is now true or its sleep has ended. This method also
@@ -530,7 +538,7 @@ class Director:
         waited = moment.now - run.step_began
         match run.step:
             case Sleep(us=us):
-                if waited >= us or moment.is_paused_for(run):
+                if waited >= us or moment.is_replay_waiting_for(run):
                     self._advance_cue(cue_index, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.slowdown)
@@ -541,7 +549,7 @@ class Director:
                 elif waited > allowed and run.state == "waiting":
                     self.runs[cue_index] = replace(run, state="late", late_by=waited - allowed)
                     if wait.fallback and not self.alone:
-                        self._orders.append(FallBack(self.place, reason))
+                        self._orders.append(SwitchToRecording(self.place, reason))
                 elif self.alone and waited > TIMEOUT_FACTOR * allowed:
                     self.runs[cue_index] = replace(run, message=reason)
                     self._end_cue(cue_index, "failed", moment)
@@ -551,12 +559,17 @@ class Director:
     # --- slides ----------------------------------------------------------------------------------
 
     def _open_slide(
-        self, slide_index: int, moment: StageMoment, *, returning: bool = False, fresh: bool = False
+        self,
+        slide_index: int,
+        moment: StageStatus,
+        *,
+        is_revisit: bool = False,
+        new_cluster: bool = False,
     ) -> None:
         self.place = max(0, min(slide_index, len(self.deck.slides) - 1))
         slide = self.slide
-        self.step = slide.steps if returning else 0
-        self._revisited = returning
+        self.step = slide.steps if is_revisit else 0
+        self._revisited = is_revisit
         self.runs = [CueRun(cue) for cue in slide.cues]
         self.caption = ""
         self.frozen = False
@@ -564,7 +577,7 @@ class Director:
         self._skip_warned_at = None
         self.visit += 1
         need = self.deck.cluster_spec(self.place)
-        if need is not None and slide.need is None and not fresh and slide.is_static:
+        if need is not None and slide.need is None and not new_cluster and slide.is_static:
             # A static slide keeps the running cluster. If there is none, prepare the next one in
             # advance.
             need = self.deck.next_cluster_spec(self.place) if self.need is None else None
@@ -573,17 +586,17 @@ class Director:
         if need is not None:
             matches = self.need is not None and self.need.matches(need)
             # A modified cluster is reset only if this slide declares a requirement or is revisited.
-            needs_reset = self.dirty and (returning or slide.need is not None)
-            restart = fresh or (need.fresh and slide.need is not None)
+            needs_reset = self.dirty and (is_revisit or slide.need is not None)
+            restart = new_cluster or (need.fresh and slide.need is not None)
             if not matches or needs_reset or restart or self.every:
                 self.preparing = True
                 self.need, self.dirty = need, False
-                self._orders.append(Prepare(need, restart, slide.number))
+                self._orders.append(PrepareCluster(need, restart, slide.number))
         # If a cluster is being prepared, the slide is entered when that finishes.
         if not self.preparing:
             self._enter_slide(moment)
 
-    def _enter_slide(self, moment: StageMoment) -> None:
+    def _enter_slide(self, moment: StageStatus) -> None:
         """Record that the current slide has started.
 
         The slide's scripts (cues) don't start until the next tick, so that they don't react to
@@ -591,26 +604,26 @@ class Director:
         """
         self.entered = moment.now
         self._skip_warned_at = None
-        self._orders.append(Enter(self.place))
+        self._orders.append(SlideEntered(self.place))
 
     # --- cues ------------------------------------------------------------------------------------
 
-    def _start_cue(self, cue_index: int, moment: StageMoment) -> None:
+    def _start_cue(self, cue_index: int, moment: StageStatus) -> None:
         self.runs[cue_index] = run = replace(
             self.runs[cue_index], state="running", began=moment.now
         )
         if not any(isinstance(step, Act) for step in run.cue.steps):
-            self._orders.append(Finish(self.place, cue_index, run.cue.alias))
+            self._orders.append(FirstActionDone(self.place, cue_index, run.cue.alias))
         self._run_steps(cue_index, moment)
 
-    def _advance_cue(self, cue_index: int, moment: StageMoment) -> None:
+    def _advance_cue(self, cue_index: int, moment: StageStatus) -> None:
         run = self.runs[cue_index]
         self.runs[cue_index] = replace(run, at=run.at + 1, state="running")
         if run.at_first_action:
-            self._orders.append(Finish(self.place, cue_index, run.cue.alias))
+            self._orders.append(FirstActionDone(self.place, cue_index, run.cue.alias))
         self._run_steps(cue_index, moment)
 
-    def _run_steps(self, cue_index: int, moment: StageMoment) -> None:
+    def _run_steps(self, cue_index: int, moment: StageStatus) -> None:
         """Run a cue's steps until one has to wait or the cue ends."""
         for _ in range(TURN_MAX):
             run = self.runs[cue_index]
@@ -621,7 +634,7 @@ class Director:
                     return
                 case Act() as act:
                     self.dirty |= act.verb not in HARMLESS
-                    self._orders.append(Perform(cue_index, act))
+                    self._orders.append(PerformAction(cue_index, act))
                     return
                 case Wait() | Sleep():
                     self.runs[cue_index] = replace(run, state="waiting")
@@ -640,10 +653,10 @@ class Director:
         # The remaining steps run at the next tick.
         self.runs[cue_index] = replace(self.runs[cue_index], state="waiting")
 
-    def _end_cue(self, cue_index: int, state: State, moment: StageMoment) -> None:
+    def _end_cue(self, cue_index: int, state: CueState, moment: StageStatus) -> None:
         self.runs[cue_index] = replace(self.runs[cue_index], state=state, ended=moment.now)
 
-    def _find_cue(self, *states: State) -> int | None:
+    def _first_cue_index_in(self, *states: CueState) -> int | None:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
 
     def _next_keypress_cue_index(self) -> int | None:
@@ -657,8 +670,10 @@ class Director:
                 return number
         return None
 
-    def _take_commands(self) -> list[Order]:
-        if self._find_cue("running", "waiting", "late") is None:  # No cue is left to skip.
+    def _take_commands(self) -> list[StageCommand]:
+        if (
+            self._first_cue_index_in("running", "waiting", "late") is None
+        ):  # No cue is left to skip.
             self._cancel_skip_request()
         orders, self._orders = self._orders, []
         return orders

@@ -64,7 +64,7 @@ class MeasuredValue(Struct, frozen=True):
 UNKNOWN: Final = MeasuredValue(None)
 
 
-class KeyEvidence(Struct, frozen=True):
+class KeyActivity(Struct, frozen=True):
     """The reads and writes that one step of a lesson has sent, and the data that each node stores
     for the step's key.
     """
@@ -78,14 +78,14 @@ class KeyEvidence(Struct, frozen=True):
 class FactStatistics:
     """Statistics about the cluster events (facts) that have arrived since a given time."""
 
-    def __init__(self, view: ClusterView, at: int) -> None:
+    def __init__(self, view: ClusterView, start_us: int) -> None:
         self.view = view
         """The cluster view at the start time."""
-        self.at = at
-        self._earliest = at - 500 * MS
+        self.at = start_us
+        self._earliest = start_us - 500 * MS
         """Facts with an earlier timestamp are ignored, regardless of when they arrive."""
         self.facts = 0
-        self.keys = KeyEvidence()
+        self.keys = KeyActivity()
         self.deaths: dict[tuple[NodeId, NodeId], Fact] = {}
         """The first fact in which each observer declared a node dead, keyed by (observer, subject).
         """
@@ -212,7 +212,7 @@ class FactStatistics:
             first_facts.setdefault(key, fact)
 
 
-class Evidence(Struct, frozen=True):
+class MeasureInput(Struct, frozen=True):
     """The data from which a metric is computed: the cluster's state, the current time and
     statistics about recent events.
     """

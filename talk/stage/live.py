@@ -15,17 +15,24 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import ProfileName
+from cluster.config import ProfileName, TimeUs
 from cluster.facts import Fact, PulseReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
+from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
-from talk.stage.backend import ActResult, Progress, TalkBackendError
-from talk.stage.pair_worker import PairWorkers
+from talk.stage.backend import (
+    ActionResult,
+    IsNewCluster,
+    ProgressSink,
+    SlowdownFactor,
+    TalkBackendError,
+)
+from talk.stage.pair_worker import ExperimentWorkers
 from tui.sources.live import LiveSource
 from tui.view.format import counted
 from tui.view.model import ClusterView
@@ -62,9 +69,9 @@ class LiveBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, seed: int, workers: PairWorkers | None = None) -> None:
+    def __init__(self, seed: int, workers: ExperimentWorkers | None = None) -> None:
         self.seed = seed
-        self.players = workers or PairWorkers(seed)
+        self.players = workers or ExperimentWorkers(seed)
         self._demo: Demo | None = None
         self._need: ClusterSpec | None = None
         self._master: NodeId | None = None
@@ -81,14 +88,14 @@ class LiveBackend:
         return f"live cluster, {counted(count, 'process', 'processes')}"
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         """The current time in microseconds. It comes from the same clock as the timestamps of the
         cluster's events.
         """
         return clock.now()
 
     @property
-    def stretch(self) -> float:
+    def stretch(self) -> SlowdownFactor:
         """How many times slower than planned this machine is running.
 
         The factor is estimated from the event loop lag of this process and of the nodes.
@@ -108,15 +115,15 @@ class LiveBackend:
         spec: ClusterSpec,
         *,
         fresh: bool,
-        progress: Progress,
+        progress: ProgressSink,
         slide: int = 0,  # noqa: ARG002
-    ) -> bool:
+    ) -> IsNewCluster:
         """Reset the running cluster, or start a new one. Return True if a new cluster was started."""
         self._master = None
         if self._lag_task is None:
             self._lag_task = asyncio.create_task(self._measure_event_loop_lag(), name="lag")
         reusable = not fresh and self._need is not None and self._need.matches(spec)
-        if reusable and self._demo is not None and await self._reset_cluster(self._demo, spec):
+        if reusable and self._demo is not None and await self._try_reset_cluster(self._demo, spec):
             return False
         await self._stop_cluster()
         progress(f"starting {counted(spec.nodes, 'node')}")
@@ -126,7 +133,7 @@ class LiveBackend:
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    async def _reset_cluster(self, demo: Demo, spec: ClusterSpec) -> bool:
+    async def _try_reset_cluster(self, demo: Demo, spec: ClusterSpec) -> bool:
         """Undo all actions on the cluster. Return False if it can't be restored to its initial
         state.
         """
@@ -146,7 +153,7 @@ class LiveBackend:
 
         def on_fact(fact: Fact) -> None:
             self._observe_fact(fact)
-            live.notice(fact)
+            live.learn_address_from(fact)
 
         options = DemoOptions(
             nodes=spec.nodes,
@@ -199,19 +206,21 @@ class LiveBackend:
 
     # --- actions ---------------------------------------------------------------------------------
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         if act.verb == "play":
             played = await self.players.run_experiment(act.args[0], progress)
-            return ActResult(f"ran both variants of {played.name}", played)
+            return ActionResult(f"ran both variants of {played.name}", played)
         if self._demo is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
         try:
-            args = [await self._resolve_node(self._demo, arg) for arg in act.args]
-            return ActResult(await self._perform_action(self._demo, replace(act, args=tuple(args))))
+            args = [await self._resolve_node_name(self._demo, arg) for arg in act.args]
+            return ActionResult(
+                await self._perform_action(self._demo, replace(act, args=tuple(args)))
+            )
         except LabError as error:
             raise TalkBackendError(str(error)) from None
 
-    async def _resolve_node(self, demo: Demo, arg: str) -> str:
+    async def _resolve_node_name(self, demo: Demo, arg: str) -> str:
         if arg != MASTER:
             return arg
         self._master = self._master or await demo.lab.find_master()
@@ -219,7 +228,7 @@ class LiveBackend:
             raise LabError("No node is currently the master. Specify a node, such as n1.")
         return self._master
 
-    async def _perform_action(self, demo: Demo, action: Act) -> str:
+    async def _perform_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, [NodeId(arg) for arg in action.args]:
             case "pause", [name]:  # In a cue, `pause` must never toggle to resume.
                 return await demo.lab.pause(name)
@@ -232,7 +241,7 @@ class LiveBackend:
             case _:
                 return await self._perform_cluster_action(demo, action)
 
-    async def _perform_cluster_action(self, demo: Demo, action: Act) -> str:
+    async def _perform_cluster_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, action.args:
             case "lose", (share,):
                 return await demo.lab.links.set_packet_loss(parse_loss_percent(share))
@@ -253,14 +262,14 @@ class LiveBackend:
             case "fill", (room, storage_mode):
                 return await demo.run_quiz_room(room, KEEPS[storage_mode])
             case "count", (room,):
-                return await demo.count(room)
+                return await demo.check_lost_answers(room)
             case "crash", (room,):
                 await demo.players.crash_room(room)
                 return f"crashed {room}"
             case verb, _:
                 raise LabError(f"A live cluster does not support {verb}.")
 
-    async def _drain_node(self, demo: Demo, name: NodeId) -> str:
+    async def _drain_node(self, demo: Demo, name: NodeId) -> ActionSummary:
         from cluster.api.http_client import HttpApiClient, HttpApiError
 
         api = demo.http_addresses_by_node().get(name)
@@ -268,7 +277,7 @@ class LiveBackend:
             raise LabError(f"{name} is not running.")
         try:
             async with HttpApiClient(api) as operator:
-                await operator.drain()
+                await operator.set_draining()
         except HttpApiError as error:
             raise LabError(str(error)) from None
         return f"{name} is moving its partitions to other nodes."

@@ -1,7 +1,7 @@
 """The measures that claims and cues can refer to. Each has a name and arguments, and yields one
 number.
 
-A measure reads only its `Evidence`. If a value isn't available, for example because no node has
+A measure reads only its `MeasureInput`. If a value isn't available, for example because no node has
 reported or no audit has finished, the measure returns `UNKNOWN`, which is neither true nor false.
 To add a measure, write its function, add a row to `MEASURES`, and test it with both a passing and a
 failing case.
@@ -22,19 +22,19 @@ from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact, RoomCounted
 from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
-from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue
+from talk.stage.evidence import REPORTS, UNKNOWN, MeasuredValue, MeasureInput
 from tui.status.health.rooms import check_rooms, room_host_liveness
-from tui.status.state.agreement import agreement, live_observers
+from tui.status.state.agreement import live_observers, member_agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
 from tui.status.state.masters import leaders
 from tui.view.model import NodeView
 
 # --- data: acknowledged writes, lost writes and replicas -------------------------------------------
 
-Args = tuple[str, ...]
+MeasureArgs = tuple[str, ...]
 
 
-def acknowledged_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
+def acknowledged_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -42,7 +42,7 @@ def acknowledged_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
-def failed_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
+def failed_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -50,14 +50,14 @@ def failed_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
-def availability(evidence: Evidence, _args: Args) -> MeasuredValue:
+def availability(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     since = evidence.since
     if not since.attempts:
         return UNKNOWN
     return MeasuredValue(100 * since.successes / since.attempts, since.attempts, "operations")
 
 
-def longest_outage(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_outage(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest period without a successful operation, in seconds."""
     since = evidence.since
     if since.load is None:
@@ -65,7 +65,7 @@ def longest_outage(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(since.silence_us / 1e6, since.attempts)
 
 
-def lost_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def lost_writes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Count the lost writes: quiz answers that were acknowledged but couldn't be read back.
 
     The count is unknown until an audit has finished reading the answers back.
@@ -81,53 +81,55 @@ def _measured_or_unknown(value: float, total: int, total_unit: str) -> MeasuredV
     return MeasuredValue(float(value), total, total_unit) if total else UNKNOWN
 
 
-def _reporting_nodes(evidence: Evidence) -> list[NodeView]:
+def _reporting_nodes(evidence: MeasureInput) -> list[NodeView]:
     return [evidence.view.nodes[name] for name in live_observers(evidence.view.nodes, evidence.now)]
 
 
-def _hint_count(evidence: Evidence, target: str) -> MeasuredValue:
+def _hint_count(evidence: MeasureInput, target_node: str) -> MeasuredValue:
     nodes = _reporting_nodes(evidence)
-    count = sum(depth.count for n in nodes for depth in n.hints if target in ("", depth.target))
+    count = sum(
+        depth.count for n in nodes for depth in n.hints if target_node in ("", depth.target)
+    )
     return _measured_or_unknown(count, len(nodes), "nodes")
 
 
-def hints(evidence: Evidence, _args: Args) -> MeasuredValue:
+def pending_hint_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return _hint_count(evidence, "")
 
 
-def pending_hints_for_node(evidence: Evidence, args: Args) -> MeasuredValue:
+def pending_hints_for_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     return _hint_count(evidence, args[0])
 
 
-def hints_stored(evidence: Evidence, _args: Args) -> MeasuredValue:
+def hints_stored(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("hints-stored")
 
 
-def hints_delivered(evidence: Evidence, _args: Args) -> MeasuredValue:
+def hints_delivered(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("hints-delivered")
 
 
-def _replica_counts(evidence: Evidence) -> tuple[int, ...]:
-    consensus = agreement(evidence.view, evidence.now)
+def _partition_counts_by_live_replicas(evidence: MeasureInput) -> tuple[int, ...]:
+    consensus = member_agreement(evidence.view, evidence.now)
     return partitions_by_replica_count(evidence.view.nodes, consensus, evidence.now)
 
 
-def unserved_partitions(evidence: Evidence, _args: Args) -> MeasuredValue:
-    counts = _replica_counts(evidence)
+def unserved_partitions(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+    counts = _partition_counts_by_live_replicas(evidence)
     return MeasuredValue(float(counts[0]), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def under_replicated_partitions(evidence: Evidence, _args: Args) -> MeasuredValue:
-    counts = _replica_counts(evidence)
+def under_replicated_partitions(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+    counts = _partition_counts_by_live_replicas(evidence)
     return MeasuredValue(float(sum(counts[:-1])), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def partitions_in_transfer(evidence: Evidence, _args: Args) -> MeasuredValue:
+def partitions_in_transfer(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     nodes = _reporting_nodes(evidence)
     return _measured_or_unknown(sum(node.filling for node in nodes), len(nodes), "nodes")
 
 
-def unsynced_replica_pairs(evidence: Evidence, _args: Args) -> MeasuredValue:
+def unsynced_replica_pairs(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Count the pairs of replicas that aren't known to be in sync.
 
     A pair counts if its Merkle trees differ, or if they haven't been compared since the measurement
@@ -140,15 +142,15 @@ def unsynced_replica_pairs(evidence: Evidence, _args: Args) -> MeasuredValue:
         for row in evidence.view.nodes[name].trees
         if row.peer in observers and row.shared
     ]
-    unequal_count = sum(not row.clean or row.at < evidence.since.at for row in rows)
+    unequal_count = sum(not row.is_in_sync or row.at < evidence.since.at for row in rows)
     return _measured_or_unknown(unequal_count, len(rows), "replica pairs")
 
 
-def keys_repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
+def keys_repaired(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("keys-repaired")
 
 
-def node_replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
+def node_replica_share(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     counts = replicas_per_member(ring) if ring is not None else {}
     if not (total := sum(counts.values())):
@@ -156,7 +158,7 @@ def node_replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
     return MeasuredValue(100 * counts.get(NodeId(args[0]), 0) / total, total, "replicas")
 
 
-def max_to_mean_replica_ratio(evidence: Evidence, _args: Args) -> MeasuredValue:
+def max_to_mean_replica_ratio(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     counts = replicas_per_member(ring) if ring is not None else {}
     total = sum(counts.values())
@@ -168,26 +170,28 @@ def max_to_mean_replica_ratio(evidence: Evidence, _args: Args) -> MeasuredValue:
 # --- membership: views, failure detection and its cost ---------------------------------------------
 
 
-def distinct_membership_views(evidence: Evidence, _args: Args) -> MeasuredValue:
-    consensus = agreement(evidence.view, evidence.now)
+def distinct_membership_views(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+    consensus = member_agreement(evidence.view, evidence.now)
     different = set(consensus.differing.values())
     return _measured_or_unknown(len(different), len(consensus.observers), "nodes")
 
 
-def distinct_rings(evidence: Evidence, _args: Args) -> MeasuredValue:
+def distinct_rings(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     node_rings = [node.ring for node in _reporting_nodes(evidence)]
     digests = {ring.digest for ring in node_rings if ring is not None}
     return MeasuredValue(float(len(digests)), len(node_rings), "nodes") if digests else UNKNOWN
 
 
-def alive_members(evidence: Evidence, _args: Args) -> MeasuredValue:
+def alive_members(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of nodes that most of their peers consider alive."""
-    consensus = agreement(evidence.view, evidence.now)
-    alive = sum(consensus.state(name) is MemberState.ALIVE for name in consensus.subjects)
+    consensus = member_agreement(evidence.view, evidence.now)
+    alive = sum(consensus.majority_state(name) is MemberState.ALIVE for name in consensus.subjects)
     return MeasuredValue(float(alive), len(consensus.subjects), "known nodes") if alive else UNKNOWN
 
 
-def _count_peers_with_state(evidence: Evidence, args: Args, *states: MemberState) -> MeasuredValue:
+def _count_peers_with_state(
+    evidence: MeasureInput, args: MeasureArgs, *states: MemberState
+) -> MeasuredValue:
     name = NodeId(args[0])
     observers = live_observers(evidence.view.nodes, evidence.now)
     others = [other for other in observers if other != name]
@@ -196,41 +200,41 @@ def _count_peers_with_state(evidence: Evidence, args: Args, *states: MemberState
     return _measured_or_unknown(count, len(others), "others")
 
 
-def peers_suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_suspecting_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     doubted = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
     return _count_peers_with_state(evidence, args, *doubted)
 
 
-def peers_marking_dead(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_marking_node_dead(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     return _count_peers_with_state(evidence, args, MemberState.DEAD, MemberState.REMOVED)
 
 
-def peers_marking_alive(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_marking_node_alive(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     return _count_peers_with_state(evidence, args, MemberState.ALIVE)
 
 
-def _count_facts(evidence: Evidence, facts: Collection[Fact]) -> MeasuredValue:
+def _count_facts(evidence: MeasureInput, facts: Collection[Fact]) -> MeasuredValue:
     return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, next(iter(facts), None))
 
 
-def suspicions(evidence: Evidence, _args: Args) -> MeasuredValue:
+def suspicion_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return _count_facts(evidence, evidence.since.suspicions.values())
 
 
-def deaths(evidence: Evidence, _args: Args) -> MeasuredValue:
+def declared_dead_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return _count_facts(evidence, evidence.since.deaths.values())
 
 
-def dead_reports_for_node(evidence: Evidence, args: Args) -> MeasuredValue:
+def dead_reports_for_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     facts = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
     return _count_facts(evidence, facts)
 
 
-def refutations(evidence: Evidence, _args: Args) -> MeasuredValue:
+def refuted_suspicion_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("refutations")
 
 
-def incarnations(evidence: Evidence, args: Args) -> MeasuredValue:
+def incarnation_increase(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     name = NodeId(args[0])
     now, before = evidence.view.nodes.get(name), evidence.since.view.nodes.get(name)
     if now is None or before is None or now.epoch != before.epoch:
@@ -238,7 +242,7 @@ def incarnations(evidence: Evidence, args: Args) -> MeasuredValue:
     return MeasuredValue(float(now.incarnation - before.incarnation), 1, "life")
 
 
-def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
+def _latest_incident(evidence: MeasureInput, args: MeasureArgs) -> Incident | None:
     """Return a node's latest incident. Ignore incidents that began more than two seconds before the
     measurement did.
     """
@@ -247,8 +251,8 @@ def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
     return candidates[-1] if candidates else None
 
 
-def _stage_duration(
-    evidence: Evidence, args: Args, start_stage: str, end_stage: str
+def _incident_stage_duration(
+    evidence: MeasureInput, args: MeasureArgs, start_stage: str, end_stage: str
 ) -> MeasuredValue:
     incident = _latest_incident(evidence, args)
     if incident is None:
@@ -263,19 +267,19 @@ def _stage_duration(
     return MeasuredValue((stage.ended - began) / 1e6, 1, "incident")
 
 
-def time_to_suspicion(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _stage_duration(evidence, args, "fault", "silent")
+def time_to_suspicion(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+    return _incident_stage_duration(evidence, args, "fault", "silent")
 
 
-def time_to_declared_dead(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _stage_duration(evidence, args, "fault", "suspected")
+def time_to_declared_dead(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+    return _incident_stage_duration(evidence, args, "fault", "suspected")
 
 
-def dissemination_time(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _stage_duration(evidence, args, "suspected", "dead")
+def dissemination_time(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+    return _incident_stage_duration(evidence, args, "suspected", "dead")
 
 
-def time_to_rejoin(evidence: Evidence, args: Args) -> MeasuredValue:
+def time_to_rejoin(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     # Filter by the time of the node's return, because its failure can be much older.
     began = evidence.since.at - 2_000_000
     candidates = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
@@ -285,11 +289,11 @@ def time_to_rejoin(evidence: Evidence, args: Args) -> MeasuredValue:
     return MeasuredValue((stage.ended - stage.began) / 1e6, 1, "incident")
 
 
-def ring_changes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def ring_changes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("ring-changes")
 
 
-def messages_per_node(evidence: Evidence, _args: Args) -> MeasuredValue:
+def messages_per_node(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     spans = evidence.since.pulses_us
     covered_us = sum(spans.values())
     if not covered_us:
@@ -297,14 +301,14 @@ def messages_per_node(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(sum(evidence.since.sent.values()) * 1e6 / covered_us, len(spans), "nodes")
 
 
-def event_loop_lag(evidence: Evidence, _args: Args) -> MeasuredValue:
+def event_loop_lag(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return _measured_or_unknown(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
 
 
 # --- processes: nodes, masters, rooms --------------------------------------------------------------
 
 
-def running_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def running_nodes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of running node processes, as observed by the launcher."""
     seen = [node.process for node in evidence.view.nodes.values()]
     if not any(state != "unknown" for state in seen):
@@ -312,7 +316,7 @@ def running_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(seen.count("running")), len(seen), "processes")
 
 
-def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
+def acting_master_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of nodes that report being the master. The value is unknown if no node
     reports.
     """
@@ -320,7 +324,7 @@ def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
     return _measured_or_unknown(len(leaders(evidence.view, evidence.now)), len(observers), "nodes")
 
 
-def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
+def split_brain_time(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the seconds during which more than one node acted as master, since the measurement
     began.
     """
@@ -340,62 +344,62 @@ def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(total / 1e6, len(terms), "terms")
 
 
-def stale_term_rejections(evidence: Evidence, _args: Args) -> MeasuredValue:
+def stale_term_rejections(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the writes that were rejected because they came from a master with an old term."""
     return evidence.since.category_count("terms-refused")
 
 
-def discarded_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def discarded_writes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("writes-discarded")
 
 
-def longest_queue(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_queue(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     lengths = [node.queue for node in _reporting_nodes(evidence)]
     return _measured_or_unknown(max(lengths, default=0), len(lengths), "nodes")
 
 
-def rooms(evidence: Evidence, _args: Args) -> MeasuredValue:
+def known_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     total = check_rooms(evidence.view, evidence.now).total
     return _measured_or_unknown(total, total, "rooms")
 
 
-def rooms_served(evidence: Evidence, _args: Args) -> MeasuredValue:
+def healthy_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     unhealthy = len(status.duplicated) + len(status.failed) + len(status.waiting)
     return _measured_or_unknown(status.total - unhealthy, status.total, "rooms")
 
 
-def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
+def unavailable_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return _measured_or_unknown(len(status.waiting) + len(status.failed), status.total, "rooms")
 
 
-def rooms_on_multiple_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_on_multiple_nodes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return _measured_or_unknown(len(status.duplicated), status.total, "rooms")
 
 
-def rooms_on_node(evidence: Evidence, args: Args) -> MeasuredValue:
+def rooms_on_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     """Measure the number of rooms that a node reports running, or 0 if the node isn't alive."""
     view, name = evidence.view, NodeId(args[0])
     total = len(view.rooms.by_name)
     if not total or name not in view.nodes:
         return UNKNOWN
-    alive = room_host_liveness(view, evidence.now, agreement(view, evidence.now))
+    alive = room_host_liveness(view, evidence.now, member_agreement(view, evidence.now))
     room_count = view.rooms.instance_counts.get(name, 0) if alive.get(name) else 0
     return MeasuredValue(float(room_count), total, "rooms")
 
 
-def crashes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def room_crash_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("exits-crashed")
 
 
-def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
+def room_restart_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     durations_us = evidence.since.restarts_us
     return MeasuredValue(float(len(durations_us)), evidence.since.facts, REPORTS)
 
 
-def longest_room_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_room_restart(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest room restart in milliseconds, from the start of the restart until the
     room served requests.
     """
@@ -403,7 +407,7 @@ def longest_room_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
     return _measured_or_unknown(max(durations_us, default=0) / 1e3, len(durations_us), "restarts")
 
 
-def quiz_answers_in_room(evidence: Evidence, args: Args) -> MeasuredValue:
+def quiz_answers_in_room(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     fact = evidence.since.rooms_counted.get(args[0])
     if fact is None or not isinstance(fact.payload, RoomCounted):
         return UNKNOWN
@@ -411,28 +415,28 @@ def quiz_answers_in_room(evidence: Evidence, args: Args) -> MeasuredValue:
     return MeasuredValue(float(counted.held), counted.acknowledged, "answers kept", fact)
 
 
-def escalations(evidence: Evidence, _args: Args) -> MeasuredValue:
+def supervisor_escalation_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("escalations")
 
 
-def rooms_migrated(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_migrated(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("rooms-handed-over")
 
 
-def longest_room_migration(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_room_migration(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
     gaps_us = evidence.since.lost_us
     return MeasuredValue(max(gaps_us) / 1e3, len(gaps_us), "handovers") if gaps_us else UNKNOWN
 
 
-def rooms_merged(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_merged(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     since = evidence.since
     return MeasuredValue(
         float(len(since.merged)), since.facts, REPORTS, since.last.get("names-won")
     )
 
 
-Read = Callable[[Evidence, tuple[str, ...]], MeasuredValue]
+MeasureFunction = Callable[[MeasureInput, tuple[str, ...]], MeasuredValue]
 
 
 class Measure(Struct, frozen=True):
@@ -447,7 +451,7 @@ class Measure(Struct, frozen=True):
     unit: str
     """The unit that follows the value, or an empty string for a plain count."""
     says: str
-    read: Read
+    read: MeasureFunction
     ideal: float = 0.0
     """The ideal value of a measure that a slow machine alone can reduce, such as 100 for
     availability, or 0. The permitted shortfall is multiplied by the slowdown factor.
@@ -460,7 +464,7 @@ class Measure(Struct, frozen=True):
     template: str = ""
     """A form of `says` with `{}` in place of the argument. Empty if it doesn't mention one."""
 
-    def relaxed_bound(self, bound: float, relation: Relation, slowdown: float) -> float:
+    def threshold_for_slowdown(self, bound: float, relation: Relation, slowdown: float) -> float:
         """Return a threshold for this metric, relaxed for a slow machine.
 
         `slowdown` is how many times slower than planned the machine is.
@@ -471,7 +475,12 @@ class Measure(Struct, frozen=True):
 
 
 def _parameterized_measure(
-    name: str, args: tuple[str, ...], unit: str, template: str, read: Read, **wording: str
+    name: str,
+    args: tuple[str, ...],
+    unit: str,
+    template: str,
+    read: MeasureFunction,
+    **wording: str,
 ) -> Measure:
     """Define a metric whose description includes its argument, such as a node name.
 
@@ -491,14 +500,14 @@ MEASURES: Final = _index_by_name(
     Measure("views", (), "", "distinct membership views among reporting nodes", distinct_membership_views, noun="view(s)", preposition="at"),
     Measure("rings", (), "", "distinct rings among reporting nodes", distinct_rings, noun="ring(s)", preposition="at"),
     Measure("members", (), "", "nodes that their peers consider alive", alive_members, noun="alive"),
-    _parameterized_measure("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting),
-    _parameterized_measure("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_dead),
-    _parameterized_measure("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_alive),
-    Measure("suspicions", (), "", "suspicions raised", suspicions, noun="suspicion(s)", preposition="in"),
-    Measure("deaths", (), "", "times that a node declared another dead", deaths, noun="death(s)", preposition="in"),
+    _parameterized_measure("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting_node),
+    _parameterized_measure("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_node_dead),
+    _parameterized_measure("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_node_alive),
+    Measure("suspicions", (), "", "suspicions raised", suspicion_count, noun="suspicion(s)", preposition="in"),
+    Measure("deaths", (), "", "times that a node declared another dead", declared_dead_count, noun="death(s)", preposition="in"),
     _parameterized_measure("deaths-of", NODE, "", "nodes that declared {} dead", dead_reports_for_node, noun="death(s)", preposition="in"),
-    Measure("refutations", (), "", "suspicions that the suspected node refuted", refutations, noun="refutation(s)", preposition="in"),
-    _parameterized_measure("incarnations", NODE, "", "increments of the incarnation number by {}", incarnations),
+    Measure("refutations", (), "", "suspicions that the suspected node refuted", refuted_suspicion_count, noun="refutation(s)", preposition="in"),
+    _parameterized_measure("incarnations", NODE, "", "increments of the incarnation number by {}", incarnation_increase),
     Measure("noticed-s", NODE, "s", "time from the fault to the first suspicion", time_to_suspicion),
     _parameterized_measure("declared-s", NODE, "s", "time from the fault until a node declared {} dead", time_to_declared_dead),
     _parameterized_measure("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", dissemination_time),
@@ -512,7 +521,7 @@ MEASURES: Final = _index_by_name(
     Measure("availability", (), "%", "share of finished operations that succeeded", availability, ideal=100),
     Measure("silence", (), "s", "longest period without a successful operation", longest_outage),
     Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost_writes, noun="lost"),
-    Measure("hints", (), "", "hints stored for unreachable nodes", hints, noun="hint(s)", preposition="at"),
+    Measure("hints", (), "", "hints stored for unreachable nodes", pending_hint_count, noun="hint(s)", preposition="at"),
     _parameterized_measure("hints-for", NODE, "", "hints stored for {}", pending_hints_for_node, noun="hint(s)", preposition="at"),
     Measure("hints-stored", (), "", "traced writes that a fallback node stored as hints", hints_stored, noun="hint(s)", preposition="in"),
     Measure("hints-delivered", (), "", "hints delivered to their owners", hints_delivered, noun="hint(s)", preposition="in"),
@@ -525,27 +534,27 @@ MEASURES: Final = _index_by_name(
     Measure("largest-share", (), "x", "largest share of any node, divided by the mean", max_to_mean_replica_ratio),
     # Masters and rooms
     Measure("running", (), "", "running node processes", running_nodes),
-    Measure("masters", (), "", "nodes that currently act as master", masters, noun="master(s)", preposition="among"),
+    Measure("masters", (), "", "nodes that currently act as master", acting_master_count, noun="master(s)", preposition="among"),
     Measure("two-masters", (), "s", "time with more than one master", split_brain_time),
     Measure("terms-refused", (), "", "writes rejected because of an old term", stale_term_rejections, noun="rejected", preposition="in"),
     Measure("discarded", (), "", "acknowledged writes discarded to resynchronize with a new master", discarded_writes, noun="discarded", preposition="in"),
     Measure("queue", (), "", "longest request queue of any node", longest_queue, noun="waiting", preposition="at"),
-    Measure("rooms", (), "", "known rooms", rooms),
-    Measure("rooms-served", (), "", "rooms that exactly one node serves", rooms_served),
-    Measure("rooms-unserved", (), "", "rooms that no node serves", rooms_unserved, noun="unserved"),
+    Measure("rooms", (), "", "known rooms", known_room_count),
+    Measure("rooms-served", (), "", "rooms that exactly one node serves", healthy_room_count),
+    Measure("rooms-unserved", (), "", "rooms that no node serves", unavailable_room_count, noun="unserved"),
     Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_on_multiple_nodes, noun="served twice"),
     _parameterized_measure("rooms-on", NODE, "", "rooms that {} runs", rooms_on_node),
-    Measure("crashes", (), "", "room processes that crashed", crashes, noun="crash(es)", preposition="in"),
-    Measure("restarts", (), "", "rooms restarted after a crash or a node failure", restarts, noun="restart(s)", preposition="in"),
+    Measure("crashes", (), "", "room processes that crashed", room_crash_count, noun="crash(es)", preposition="in"),
+    Measure("restarts", (), "", "rooms restarted after a crash or a node failure", room_restart_count, noun="restart(s)", preposition="in"),
     Measure("restart", (), "ms", "longest room restart", longest_room_restart),
     _parameterized_measure("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", quiz_answers_in_room),
-    Measure("escalations", (), "", "times that a supervisor gave up on its children", escalations, noun="escalation(s)", preposition="in"),
+    Measure("escalations", (), "", "times that a supervisor gave up on its children", supervisor_escalation_count, noun="escalation(s)", preposition="in"),
     Measure("handed-over", (), "", "rooms handed over to another node with their state", rooms_migrated, noun="moved", preposition="in"),
     Measure("handover", (), "ms", "longest downtime of a room during a handover", longest_room_migration),
     Measure("merged", (), "", "duplicate rooms that were merged", rooms_merged, noun="merged", preposition="in"),
 )  # fmt: skip
 
 
-def evaluate_measure(name: str, evidence: Evidence, args: tuple[str, ...]) -> MeasuredValue:
+def evaluate_measure(name: str, evidence: MeasureInput, args: tuple[str, ...]) -> MeasuredValue:
     """Return the current value of a measure. Raise `KeyError` if the name is unknown."""
     return MEASURES[name].read(evidence, args)

@@ -12,10 +12,10 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
+from cluster.experiments.pairs.model import PAIRS, ExperimentRecord, run_experiment
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.workers import WorkerDiedError, WorkerHandle, WorkFailedError, start_worker
-from talk.stage.backend import Progress, TalkBackendError
+from talk.stage.backend import ProgressSink, TalkBackendError
 
 WORK_S: Final = 120
 """CPU time limit for one experiment, in seconds. An experiment normally takes a few seconds."""
@@ -28,17 +28,17 @@ class ExperimentJob(Struct, frozen=True):
     seed: int
 
 
-def play_pair(order: ExperimentJob, tell: Progress) -> PairRecord:
+def play_pair(job: ExperimentJob, on_progress: ProgressSink) -> ExperimentRecord:
     """Run an experiment in a worker process. `cluster.sim.workers.serve` passes the progress
-    callback by the name `tell`.
+    callback by the name `on_progress`.
     """
     try:
-        return run_experiment(order.name, order.seed, tell)
+        return run_experiment(job.name, job.seed, on_progress)
     except NotReachedError as error:
         raise WorkFailedError(str(error)) from error
 
 
-class PairWorkers:
+class ExperimentWorkers:
     """Runs each experiment in its own process and caches the result.
 
     Caching is safe because an experiment always gives the same result for the same seed.
@@ -46,12 +46,12 @@ class PairWorkers:
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
-        self._records: dict[str, PairRecord] = {}
-        self._running: set[WorkerHandle[ExperimentJob, PairRecord]] = set()
-        self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
-        self._preloaded: dict[str, PairRecord] = {}
+        self._records: dict[str, ExperimentRecord] = {}
+        self._running: set[WorkerHandle[ExperimentJob, ExperimentRecord]] = set()
+        self._prefetch_tasks: dict[str, asyncio.Task[ExperimentRecord]] = {}
+        self._preloaded: dict[str, ExperimentRecord] = {}
 
-    def preload_results(self, records: Iterable[PairRecord]) -> None:
+    def preload_results(self, records: Iterable[ExperimentRecord]) -> None:
         """Load saved experiment results so that the talk doesn't have to wait for them. Results for
         other seeds are ignored.
 
@@ -59,7 +59,7 @@ class PairWorkers:
         """
         self._preloaded |= {record.name: record for record in records if record.seed == self.seed}
 
-    async def run_experiment(self, name: str, progress: Progress) -> PairRecord:
+    async def run_experiment(self, name: str, progress: ProgressSink) -> ExperimentRecord:
         """Return the result of an experiment, running it if necessary. Raise `TalkBackendError` on
         failure.
         """
@@ -80,7 +80,7 @@ class PairWorkers:
         """
         semaphore = asyncio.Semaphore(concurrency)
 
-        async def run_with_concurrency_limit(name: str) -> PairRecord:
+        async def run_with_concurrency_limit(name: str) -> ExperimentRecord:
             async with semaphore:
                 return await self._run_in_worker(name, lambda _message: None)
 
@@ -88,9 +88,9 @@ class PairWorkers:
             if name in PAIRS and name not in self._prefetch_tasks:
                 self._prefetch_tasks[name] = asyncio.create_task(run_with_concurrency_limit(name))
 
-    async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
+    async def _run_in_worker(self, name: str, progress: ProgressSink) -> ExperimentRecord:
         worker = start_worker(
-            "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, cpu_seconds=WORK_S
+            "talk.stage.pair_worker:play_pair", ExperimentRecord, quiet=True, cpu_seconds=WORK_S
         )
         self._running.add(worker)
         try:

@@ -20,14 +20,23 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from cluster.experiments.pairs.model import PairRecord
+from cluster.config import TimeUs
+from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Act, ClusterSpec, Deck
 from talk.deck.vocabulary import BEAM
 from talk.rehearsal import KIND, LEFT, RENEWED, experiment_results_path, slide_names
-from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
+from talk.stage.backend import (
+    SIMULATED_PREFIX,
+    ActionResult,
+    AwaitedActionText,
+    IsNewCluster,
+    ProgressSink,
+    SlowdownFactor,
+    TalkBackendError,
+)
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
 from tui.view.model import ClusterView
@@ -164,14 +173,14 @@ class RecordedBackend:
         self,
         recording: Recording,
         deck: Deck,
-        records: dict[str, PairRecord],
+        experiment_results: dict[str, ExperimentRecord],
         *,
         real_time: bool = True,
         clock_ns: Callable[[], int] = monotonic_ns,
     ) -> None:
         self.recording = recording
         self._deck = deck
-        self._records = records
+        self._records = experiment_results
         self._real = real_time
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
@@ -191,7 +200,7 @@ class RecordedBackend:
         )
         # Slides that a truncated recording lacks might have been lost, so a check must report them.
         self.missing = frozenset() if recording.cut_off else absent
-        self.warning = self._describe_gaps(len(absent))
+        self.warning = self._describe_missing_content(len(absent))
         self._visit = SlideVisit("", recording.begin_us, recording.first, 0, "", [], [])
         self._pending_actions: list[RecordedAction] = []
         self._t = recording.begin_us
@@ -199,7 +208,7 @@ class RecordedBackend:
         self._current_action: RecordedAction | None = None
         """The action that is being replayed."""
 
-    def _describe_gaps(self, missing_slides: int) -> str:
+    def _describe_missing_content(self, missing_slides: int) -> str:
         """Return a warning that lists the slides and experiments that are missing from the
         recording.
 
@@ -235,11 +244,11 @@ class RecordedBackend:
         return sum(name in self._visits for name in self._slide_names)
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return self._t - self._visit.offset_us
 
     @property
-    def stretch(self) -> float:
+    def stretch(self) -> SlowdownFactor:
         return next((s for t, s in reversed(self._visit.slowdowns) if t <= self._t), 1.0)
 
     # --- time ------------------------------------------------------------------------------------
@@ -262,7 +271,7 @@ class RecordedBackend:
         return max(self._t, limit)
 
     @property
-    def stands(self) -> str | None:
+    def stands(self) -> AwaitedActionText | None:
         if self._t < self._next_pause_us():
             return None
         recorded = self._next_action()
@@ -282,7 +291,7 @@ class RecordedBackend:
         self._sync_to_wall_clock()
         ahead = [recorded.seq for recorded in self._pending_actions if recorded.t >= self._t]
         limit = min(ahead, default=self._visit.end_seq)
-        position = max(self._position, min(self.recording.position_at(self._t), limit))
+        position = max(self._position, min(self.recording.seq_at_time(self._t), limit))
         facts = self.recording.facts_between(self._position, position)
         self._position = position
         return facts
@@ -314,9 +323,9 @@ class RecordedBackend:
         spec: ClusterSpec,  # noqa: ARG002
         *,
         fresh: bool,  # noqa: ARG002
-        progress: Progress,
+        progress: ProgressSink,
         slide: int = 0,
-    ) -> bool:
+    ) -> IsNewCluster:
         progress("loading the recording")
         self.seek(slide)
         return True
@@ -338,7 +347,7 @@ class RecordedBackend:
         recorded = self._take_recorded_action(act)
         self._t = max(self._t, recorded.done_t or recorded.t)
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         """Replay the recording up to the end of an action."""
         if act.verb == "play":
             record = self._records.get(act.args[0])
@@ -348,9 +357,9 @@ class RecordedBackend:
                 )
             if any(recorded.label == f"play {record.name}" for recorded in self._pending_actions):
                 self.skip(act)
-            return ActResult(f"ran both variants of {record.name}", record)
+            return ActionResult(f"ran both variants of {record.name}", record)
         if self._is_unrecorded_audit(act):
-            return ActResult("skipped an audit that is not in the recording")
+            return ActionResult("skipped an audit that is not in the recording")
         recorded = self._take_recorded_action(act)
         self._t = max(self._t, recorded.t)
         progress(recorded.label)
@@ -362,7 +371,7 @@ class RecordedBackend:
         finally:
             self._current_action = None
         self._t = max(self._t, recorded.done_t)
-        return ActResult(f"{recorded.label}, as recorded")
+        return ActionResult(f"{recorded.label}, as recorded")
 
     def _take_recorded_action(self, action: Act) -> RecordedAction:
         for recorded in self._pending_actions:
@@ -403,13 +412,13 @@ def open_recording(path: Path, deck: Deck, *, real_time: bool = True) -> Recorde
         raise
 
 
-def load_experiment_results(path: Path) -> dict[str, PairRecord]:
+def load_experiment_results(path: Path) -> dict[str, ExperimentRecord]:
     """Load saved experiment results, or return an empty dictionary if the file is missing. Raise
     `TalkBackendError` if it's invalid.
     """
     try:
         data = read_file(path, PAIRS_BYTES_MAX)
-        return msgspec.json.decode(data, type=dict[str, PairRecord])
+        return msgspec.json.decode(data, type=dict[str, ExperimentRecord])
     except FileNotFoundError:
         return {}
     except OSError as error:

@@ -14,7 +14,7 @@ from typing import Final
 
 from talk.deck.model import Deck, DeckError
 from talk.deck.versions import matching_slide_index
-from talk.stage.performance import Performance
+from talk.stage.performance import RunningTalk
 
 POLL_S: Final = 0.25
 FileVersions = dict[str, tuple[int, int, int] | None]
@@ -29,7 +29,7 @@ class DeckReloader:
 
     def __init__(
         self,
-        performance: Performance,
+        performance: RunningTalk,
         load: Callable[[], Deck],
         clock: Callable[[], float] = monotonic,
     ) -> None:

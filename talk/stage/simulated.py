@@ -1,7 +1,7 @@
 """The backends that run a talk on simulated nodes, in this process and in virtual time.
 
 They use the same node code and actions as real processes. `SimulatedBackend` advances time only on
-request, so `--check` runs as fast as the CPU allows. `PacedBackend` follows wall-clock time for a
+request, so `--check` runs as fast as the CPU allows. `RealTimeSimBackend` follows wall-clock time for a
 presentation. Each `prepare` creates a new simulation, which is the cheapest way to get a known
 state.
 """
@@ -14,21 +14,29 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND, ProfileName
+from cluster.config import MS, SECOND, ProfileName, TimeUs
 from cluster.facts import Fact
 from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
-from cluster.sim.interactive.session import WORKLOAD_START_US, WatchedWorld
+from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
-from cluster.store.ring import build_layout
+from cluster.sim.stepping.gate import ActionSummary
+from cluster.store.ring import build_architecture_ring
 from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.values.members import NodeId
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
-from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
-from talk.stage.pair_worker import PairWorkers
+from talk.stage.backend import (
+    SIMULATED_PREFIX,
+    ActionResult,
+    IsNewCluster,
+    ProgressSink,
+    SlowdownFactor,
+    TalkBackendError,
+)
+from talk.stage.pair_worker import ExperimentWorkers
 from talk.stage.simulated_audit import AuditedSimulation
 from tui.view.model import ClusterView
 
@@ -52,9 +60,9 @@ class SimulatedBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, seed: int, workers: PairWorkers | None = None) -> None:
+    def __init__(self, seed: int, workers: ExperimentWorkers | None = None) -> None:
         self.seed = seed
-        self.players = workers or PairWorkers(seed)
+        self.players = workers or ExperimentWorkers(seed)
         self._watched: AuditedSimulation | None = None
         self._nodes = 0
         self._worlds = 0
@@ -64,7 +72,7 @@ class SimulatedBackend:
         """
         self._master = ""
         """The node that was the master when the slide first referred to `master`."""
-        self._quizzes: dict[str, tuple[Keep, int]] = {}
+        self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The keep mode and the number of acknowledged answers for each room that `fill` opened."""
 
     def label(self) -> str:
@@ -72,11 +80,11 @@ class SimulatedBackend:
         return f"{SIMULATED_PREFIX}, {count} node{'' if count == 1 else 's'}"
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return self._watched.world.now if self._watched is not None else START + self._idle_us
 
     @property
-    def stretch(self) -> float:
+    def stretch(self) -> SlowdownFactor:
         return 1.0
 
     def take(self) -> list[Fact]:
@@ -87,9 +95,9 @@ class SimulatedBackend:
         spec: ClusterSpec,
         *,
         fresh: bool,  # noqa: ARG002
-        progress: Progress,
+        progress: ProgressSink,
         slide: int = 0,  # noqa: ARG002
-    ) -> bool:
+    ) -> IsNewCluster:
         """Start a new simulation, and run it until the nodes converge and the rooms have started."""
         self._worlds += 1
         self._master = ""
@@ -109,60 +117,64 @@ class SimulatedBackend:
         description = "the nodes to agree"
         self._run_until(lambda: self._has_converged(watched), AGREES_WITHIN_US, description)
         if spec.rooms and spec.architecture in ("masterless", "single"):
-            self.play(spec.rooms * 50 * MS + 2 * SECOND)
+            self.simulate_for(spec.rooms * 50 * MS + 2 * SECOND)
         return True
 
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    def _has_converged(self, world: WatchedWorld) -> bool:
+    def _has_converged(self, world: InteractiveSim) -> bool:
         nodes = [world.world.host(name).node for name in world.faults.expected]
         if not world.is_stable():
             return False
         config = world.world.config
         names = tuple(sorted(map(NodeId, world.faults.expected)))
-        members = build_layout(config.architecture, config.ring, names).members
+        members = build_architecture_ring(config.architecture, config.ring, names).members
         views = {node.members.digest() for node in nodes if node is not None}
         return len(views) == 1 and all(
             node is not None and node.placement.ring.members == members for node in nodes
         )
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         if act.verb == "play":
             played = await self.players.run_experiment(act.args[0], progress)
-            return ActResult(f"ran both variants of {played.name}", played)
+            return ActionResult(f"ran both variants of {played.name}", played)
         watched = self._watched
         if watched is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
-        act = replace(act, args=tuple(self._resolve_node(watched, arg) for arg in act.args))
-        return ActResult(self._perform_action(watched, act))
+        act = replace(act, args=tuple(self._resolve_node_name(watched, arg) for arg in act.args))
+        return ActionResult(self._perform_action(watched, act))
 
-    def _perform_action(self, world: AuditedSimulation, action: Act) -> str:
+    def _perform_action(self, world: AuditedSimulation, action: Act) -> ActionSummary:
         args = action.args
         match action.verb:
             case "put":
-                return self._write_answers(world, int(args[0]))
+                return self._write_quiz_answers(world, int(args[0]))
             case "audit":
-                return self._audit_writes(world)
+                return self._check_for_lost_writes(world)
             case "fill":
-                return self._fill_room(world, *args)
+                return self._open_room_with_answers(world, *args)
             case "count":
                 return self._count_room_answers(world, args[0])
             case "crash":
                 world.players.crash_room(args[0])
                 return f"crashed {args[0]}"
             case "lose":
-                return self._act(world, ManualFault("lose", str(parse_loss_percent(args[0]))))
+                return self._apply_action(
+                    world, ManualFault("lose", str(parse_loss_percent(args[0])))
+                )
             case "slow":
-                return self._act(world, ManualFault("slow", f"{args[0]},{parse_delay_ms(args[1])}"))
+                return self._apply_action(
+                    world, ManualFault("slow", f"{args[0]},{parse_delay_ms(args[1])}")
+                )
             case verb if verb in STEP_SYNTAX:
-                return self._act(world, parse_step(action.command_text))
+                return self._apply_action(world, parse_step(action.command_text))
             case verb if verb in ORDERS:
-                return self._act(world, ManualFault(ORDERS[verb], ",".join(args)))
+                return self._apply_action(world, ManualFault(ORDERS[verb], ",".join(args)))
             case verb:
                 raise TalkBackendError(f"a simulated cluster does not support {verb}")
 
-    def _resolve_node(self, world: WatchedWorld, arg: str) -> str:
+    def _resolve_node_name(self, world: InteractiveSim, arg: str) -> str:
         if arg != MASTER:
             return arg
         if not self._master:
@@ -174,13 +186,13 @@ class SimulatedBackend:
             raise TalkBackendError("no node is currently the master; specify a node, such as n1")
         return self._master
 
-    def _act(self, world: WatchedWorld, action: UserAction) -> str:
+    def _apply_action(self, world: InteractiveSim, action: UserAction) -> ActionSummary:
         try:
-            return world.act(action)
+            return world.apply_action(action)
         except FaultRefusedError as error:
             raise TalkBackendError(str(error)) from None
 
-    def _write_answers(self, world: WatchedWorld, count: int) -> str:
+    def _write_quiz_answers(self, world: InteractiveSim, count: int) -> ActionSummary:
         players = world.players
 
         def finished_count() -> int:
@@ -188,13 +200,15 @@ class SimulatedBackend:
 
         before, acknowledged_before = finished_count(), players.acknowledged
         for index in range(count):
-            world.world.after((index + 1) * PUT_EVERY_US, players.write)
+            world.world.after((index + 1) * PUT_EVERY_US, players.send_extra_write)
         self._run_until(
             lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} writes to finish"
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
-    def _fill_room(self, world: WatchedWorld, room: str, storage_mode: str) -> str:
+    def _open_room_with_answers(
+        self, world: InteractiveSim, room: str, storage_mode: str
+    ) -> ActionSummary:
         if room in self._quizzes:
             raise TalkBackendError(f"{room} is already open; choose another room")
         answer_counts: list[int] = []
@@ -206,19 +220,19 @@ class SimulatedBackend:
         self._count_room_answers(world, room)
         return f"{room} has acknowledged {answer_counts[0]} answers (kept: {storage_mode})"
 
-    def _count_room_answers(self, world: WatchedWorld, room: str) -> str:
+    def _count_room_answers(self, world: InteractiveSim, room: str) -> ActionSummary:
         if room not in self._quizzes:
             raise TalkBackendError(
                 f"cannot count the answers in {room}; open it first with `fill {room} heir`"
             )
         before = world.players.counts
-        world.players.count_answers(room, *self._quizzes[room])
+        world.players.report_answer_count(room, *self._quizzes[room])
         self._run_until(
             lambda: world.players.counts > before, PUTS_WITHIN_US, f"the count of {room}"
         )
         return f"counted the answers in {room}"
 
-    def _audit_writes(self, world: AuditedSimulation) -> str:
+    def _check_for_lost_writes(self, world: AuditedSimulation) -> ActionSummary:
         with world.tolerate_one_node_down():
             description = "a stable cluster; end the faults before `audit`"
             self._run_until(world.is_stable, AUDIT_WITHIN_US, description)
@@ -226,13 +240,13 @@ class SimulatedBackend:
             world.players.check_for_lost_writes()
             description = "the audit to finish"
             self._run_until(lambda: world.players.audits > audits, AUDIT_WITHIN_US, description)
-        self.play(SECOND // 2)  # Wait for the next workload report.
+        self.simulate_for(SECOND // 2)  # Wait for the next workload report.
         return f"read {world.players.audited:,} acknowledged answers back"
 
     async def pass_time(self, duration_us: int) -> None:
-        self.play(duration_us)
+        self.simulate_for(duration_us)
 
-    def play(self, duration_us: int) -> None:
+    def simulate_for(self, duration_us: int) -> None:
         if self._watched is None:
             self._idle_us += duration_us
             return
@@ -249,7 +263,7 @@ class SimulatedBackend:
                     f"timed out after {timeout_us / SECOND:g} virtual seconds while waiting for "
                     f"{description}"
                 )
-            self.play(STEP_US)
+            self.simulate_for(STEP_US)
 
     async def stop(self) -> None:
         self._watched = None
@@ -260,7 +274,7 @@ CATCH_UP_MAX_US: int = 250_000
 """Maximum virtual time to simulate per call, in microseconds. More would delay the next frame."""
 
 
-class PacedBackend:
+class RealTimeSimBackend:
     """A talk backend that runs a simulated cluster at real-time speed.
 
     Each call of `take` advances the simulation by the wall-clock time since the previous call.
@@ -271,30 +285,30 @@ class PacedBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, world: SimulatedBackend) -> None:
-        self._world = world
+    def __init__(self, backend: SimulatedBackend) -> None:
+        self._world = backend
         self._last_ns = monotonic_ns()
 
     def label(self) -> str:
         return self._world.label()
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return self._world.now
 
     @property
-    def stretch(self) -> float:
+    def stretch(self) -> SlowdownFactor:
         return self._world.stretch
 
     def take(self) -> list[Fact]:
         now = monotonic_ns()
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
-        self._world.play(min(passed_us, CATCH_UP_MAX_US))
+        self._world.simulate_for(min(passed_us, CATCH_UP_MAX_US))
         return self._world.take()
 
     async def prepare(
-        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
-    ) -> bool:
+        self, spec: ClusterSpec, *, fresh: bool, progress: ProgressSink, slide: int = 0
+    ) -> IsNewCluster:
         is_new = await self._world.prepare(spec, fresh=fresh, progress=progress, slide=slide)
         self._last_ns = monotonic_ns()
         return is_new
@@ -302,7 +316,7 @@ class PacedBackend:
     def beginning(self) -> ClusterView:
         return self._world.beginning()
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         result = await self._world.perform(act, progress)
         self._last_ns = monotonic_ns()
         return result

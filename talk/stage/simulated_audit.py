@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import contextmanager
 
-from cluster.sim.interactive.session import HARMLESS, WatchedWorld
+from cluster.sim.interactive.session import HARMLESS, InteractiveSim
 
 
-class AuditedSimulation(WatchedWorld):
+class AuditedSimulation(InteractiveSim):
     """The simulation of a slide's cluster."""
 
     _auditing = False

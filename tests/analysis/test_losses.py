@@ -15,7 +15,7 @@ from tests.analysis.histories import count, delete, read, refused, story, twice,
 def key_history(
     *operations: ClientOperation, siblings: bool = False, complete: bool = True
 ) -> KeyHistory:
-    return KeyHistory(story(*operations), siblings=siblings, complete=complete)
+    return KeyHistory(story(*operations), keeps_siblings=siblings, has_all_writes=complete)
 
 
 def lost(*operations: ClientOperation, found: tuple[str, ...], siblings: bool = False) -> list[str]:
@@ -274,7 +274,7 @@ def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
         for d in acknowledged
         if not accounts(found, d, 99) and not any(precedes(d, later) for later in acknowledged)
     ]
-    made = KeyHistory(operations, siblings=False, complete=True)
+    made = KeyHistory(operations, keeps_siblings=False, has_all_writes=True)
     assert sorted(loss.write.number for loss in made.find_lost_writes(found)) == sorted(
         d.number for d in missing
     )

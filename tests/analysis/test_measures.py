@@ -8,7 +8,7 @@ from typing import Literal
 
 import pytest
 
-from cluster.analysis.availability import Availability, Outage
+from cluster.analysis.availability import AvailabilityTracker, Outage
 from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.masters import (
     MasterHistory,
@@ -16,7 +16,7 @@ from cluster.analysis.masters import (
     dual_master_us,
     terms_with_several_masters,
 )
-from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_moves
+from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_replica_moves
 from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
 from cluster.lab.lab_facts import LAB
@@ -62,13 +62,13 @@ def test_late_response_does_not_count_as_available() -> None:
 
 
 def test_buckets_are_bounded_and_the_totals_are_not() -> None:
-    running = Availability(0, 10, buckets_max=3)
+    running = AvailabilityTracker(0, 10, buckets_max=3)
     for op in story(*(write("a", at, at + 1) for at in (5, 15, 25, 35, 36, 95, 96))):
-        running.add(op)
+        running.record_operation(op)
         assert len(running.buckets()) <= 3
     assert [(b.began, b.ok) for b in running.buckets()] == [(70, 0), (80, 0), (90, 2)]
-    running.add(story(write("a", 12, 97))[0])
-    running.add(story(write("a", 10_004, 10_005))[0])
+    running.record_operation(story(write("a", 12, 97))[0])
+    running.record_operation(story(write("a", 10_004, 10_005))[0])
     assert [(b.began, b.ok) for b in running.buckets()] == [(9_980, 0), (9_990, 0), (10_000, 1)]
     assert running.total.ok == 9
 
@@ -121,12 +121,12 @@ def test_request_that_fails_after_recovery_still_counts_towards_the_outage() -> 
 
 
 def test_live_outage_grows_while_a_request_is_pending() -> None:
-    running = Availability(0)
-    running.add(story(write("a", 0, 10))[0])
+    running = AvailabilityTracker(0)
+    running.record_operation(story(write("a", 0, 10))[0])
     assert running.current_outage(500).duration_us == 0
-    assert running.current_outage(500, waiting_since=100) == Outage(100, 500)
-    running.add(story(refused(write("b", 50, 300)))[0])
-    assert running.current_outage(500, waiting_since=100) == Outage(50, 500)
+    assert running.current_outage(500, pending_since_us=100) == Outage(100, 500)
+    running.record_operation(story(refused(write("b", 50, 300)))[0])
+    assert running.current_outage(500, pending_since_us=100) == Outage(50, 500)
     assert running.longest_outage(700) == Outage(50, 700)
 
 
@@ -209,14 +209,14 @@ def test_restarted_master_needs_a_new_term_unless_it_is_the_fixed_master() -> No
 def test_move_is_a_replica_on_a_node_that_had_none() -> None:
     before = {"a": (N1, N2), "b": (N1, N2), "c": (N1, N2), "gone": (N1,)}
     after = {"a": (N2, N1), "b": (N3, N2), "c": (N3, NodeId("n4")), "new": (N3,)}
-    made = count_moves(before, after)
+    made = count_replica_moves(before, after)
     assert (made.keys, made.replicas, made.keys_moved, made.replicas_moved) == (3, 6, 2, 3)
     assert made.avoidable_moves == 0
     assert made.moved_keys_fraction == 2 / 3
 
 
 def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
-    made = count_moves({"a": (N1,), "b": (N2,)}, {"a": (N2,), "b": (N3,)})
+    made = count_replica_moves({"a": (N1,), "b": (N2,)}, {"a": (N2,), "b": (N3,)})
     assert (made.replicas_moved, made.avoidable_moves) == (2, 1)
 
 
@@ -247,11 +247,11 @@ def test_incremental_and_batch_measurements_agree() -> None:
     print(f"seed {seed}")
     operations = many(seed, 2_000, 50)
     whole = compute_run_metrics(RunHistory(operations))
-    running = Availability(whole.began)
+    running = AvailabilityTracker(whole.began)
     for op in sorted((d for d in operations if d.ended), key=lambda d: d.ended):
-        running.add(op)
+        running.record_operation(op)
     for op in (d for d in operations if not d.ended):
-        running.add(op)
+        running.record_operation(op)
     assert running.total == whole.total
     assert running.buckets() == whole.buckets
     assert running.longest_outage(whole.until) == whole.longest_outage

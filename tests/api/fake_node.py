@@ -10,7 +10,7 @@ from ssl import SSLContext
 from msgspec.structs import replace
 
 from cluster.analysis.totals import NodeTotals
-from cluster.api.access import Tokens
+from cluster.api.access import AccessTokens
 from cluster.api.http import Direction
 from cluster.api.server import HttpApi
 from cluster.config import DEMO, Config
@@ -78,7 +78,7 @@ class FakeNode:
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
         if topic == "refused":
             return Refusal(503, "too many topics", "as the test has it")
-        return self.listeners.open(topic)[0]
+        return self.listeners.subscribe(topic)[0]
 
     def record(self) -> list[Fact]:
         return self.log.read(self.log.start_position, 50)
@@ -99,7 +99,7 @@ class FakeNode:
 
 @asynccontextmanager
 async def window(
-    node: FakeNode, tokens: Tokens | None = None, tls: SSLContext | None = None
+    node: FakeNode, tokens: AccessTokens | None = None, tls: SSLContext | None = None
 ) -> AsyncGenerator[Address]:
     """Serve the node's HTTP API on a free port."""
     listener = addresses.bind_listener("127.0.0.1:0")

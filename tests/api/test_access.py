@@ -12,7 +12,7 @@ import pytest
 from cryptography import x509
 
 from cluster.api import http_client
-from cluster.api.access import Tokens
+from cluster.api.access import AccessTokens
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.text_files import SecretError
@@ -25,9 +25,9 @@ READ, WRITE, HURT = "reads-and-no-more", "writes-and-reads-", "hurts-and-writes-
 LIST = f"# who may what\n\nread {READ}\nwrite {WRITE}\nhurt  {HURT}\n"
 
 
-def tokens(path: Path, text: str = LIST) -> Tokens:
+def tokens(path: Path, text: str = LIST) -> AccessTokens:
     path.write_text(text)
-    return Tokens(path)
+    return AccessTokens(path)
 
 
 @pytest.mark.parametrize(
@@ -151,15 +151,16 @@ async def test_renewed_certificate_is_used_without_a_restart(
 
     async with window(FakeNode(), tls=held.context) as address:
         assert await ends(address) == first
-        outcome = held.check_files(first - timedelta(days=2))
+        outcome = held.reload_and_check_expiry(first - timedelta(days=2))
         assert "2030-01-01" in outcome
-        assert held.check_files(first - timedelta(days=1, hours=2)) == "", "once a day"
+        assert held.reload_and_check_expiry(first - timedelta(days=1, hours=2)) == "", "once a day"
         files[0].write_bytes(new[0].read_bytes())
         outcome = "".join(
-            held.check_files(first - timedelta(days=30)) for _ in range(FAILURES_BEFORE_WARNING)
+            held.reload_and_check_expiry(first - timedelta(days=30))
+            for _ in range(FAILURES_BEFORE_WARNING)
         )
         assert outcome.count(str(files[1])) == 1
         assert await ends(address) == first
         files[1].write_bytes(new[1].read_bytes())
-        assert held.check_files(first) == ""
+        assert held.reload_and_check_expiry(first) == ""
         assert await ends(address) == later

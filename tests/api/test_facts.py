@@ -11,7 +11,7 @@ import pytest
 from cluster.api import routes_admin as facts_module
 from cluster.api.http import HttpRequest
 from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.api.routes_admin import with_field_names
+from cluster.api.routes_admin import structs_to_dicts
 from cluster.facts import Fact, FactsLost, TreeRebuilt
 from tests.api.fake_node import EPOCH, FakeNode, exchange, http, parse, window
 
@@ -43,7 +43,7 @@ class WebSocketReader:
 async def seqs(client: HttpApiClient, since: tuple[int, int] | None, count: int) -> list[int]:
     """Return the sequence numbers of the first `count` events that the node streams."""
     found: list[int] = []
-    async for batch in client.facts(since):
+    async for batch in client.stream_facts(since):
         found += [fact.seq for fact in batch]
         if len(found) >= count:
             break
@@ -54,7 +54,7 @@ async def test_feed_starts_with_a_snapshot_and_continues_with_new_facts() -> Non
     node = FakeNode()
     node.say(3)
     async with window(node) as address, HttpApiClient(address) as client:
-        stream = client.facts()
+        stream = client.stream_facts()
         assert [f.seq for f in await anext(stream)] == [3]
         node.say(2)
         assert [f.seq for f in await anext(stream)] == [4, 5]
@@ -63,7 +63,7 @@ async def test_feed_starts_with_a_snapshot_and_continues_with_new_facts() -> Non
 async def test_facts_emitted_together_are_batched() -> None:
     node = FakeNode()
     async with window(node) as address, HttpApiClient(address) as client:
-        stream = client.facts()
+        stream = client.stream_facts()
         await anext(stream)
         node.say(1)
         first = await anext(stream)
@@ -83,7 +83,7 @@ async def test_observer_that_resumes_too_late_gets_facts_lost() -> None:
     node = FakeNode()
     node.say(200)
     async with window(node) as address, HttpApiClient(address) as client:
-        lost, snapshot = await anext(client.facts((EPOCH, 20)))
+        lost, snapshot = await anext(client.stream_facts((EPOCH, 20)))
         assert (lost.payload, snapshot.seq) == (FactsLost(180), 200)
 
 
@@ -163,10 +163,10 @@ async def test_observer_limit_is_enforced_and_slots_are_released(
     monkeypatch.setattr(facts_module, "OBSERVERS_MAX", 1)
     node = FakeNode()
     async with window(node) as address, HttpApiClient(address) as client:
-        stream = client.facts()
+        stream = client.stream_facts()
         await anext(stream)
         with pytest.raises(HttpApiError):
-            await anext(client.facts())
+            await anext(client.stream_facts())
         await stream.aclose()
 
         async def again() -> bool:
@@ -199,7 +199,7 @@ async def test_observer_limit_holds_for_concurrent_connections(
 
 
 def test_json_uses_the_stored_names_of_renamed_fields() -> None:
-    assert with_field_names(TreeRebuilt(1, 2, corrected_leaves=3))["mended"] == 3
+    assert structs_to_dicts(TreeRebuilt(1, 2, corrected_leaves=3))["mended"] == 3
 
 
 async def test_snapshot_is_served_as_json_and_msgpack() -> None:

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.client import Answer
+from cluster.api.client import CallResponse
 from cluster.api.routes_kv import encode_context_header, parse_context_header
 from cluster.config import ArchitectureConfig
 from cluster.effects import Response
@@ -32,7 +32,9 @@ CONTEXT = {"n1.1f.1": 3}
 OK = WriteResponse("ok", TWO, 2, CONTEXT, 1)
 
 
-async def ask(node: FakeNode, answer: Answer, sent: bytes) -> tuple[int, dict[str, str], bytes]:
+async def ask(
+    node: FakeNode, answer: CallResponse, sent: bytes
+) -> tuple[int, dict[str, str], bytes]:
     def say(_request: Request) -> Response:
         return answer
 

@@ -8,16 +8,16 @@ from cluster.effects import Response
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, Refusal
 from cluster.values.members import NodeId
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
-from cluster.values.versions import CopyShown, Sibling, Versions
+from cluster.values.versions import ReplicaJson, Sibling, Versions
 from tests.api.fake_node import FakeNode, http
 from tests.api.test_kv import ask
 from tests.world import World
 
 N1 = NodeId("n1")
-_copy = msgspec.json.Decoder(CopyShown)
+_copy = msgspec.json.Decoder(ReplicaJson)
 
 
-async def shown(*siblings: Sibling) -> CopyShown:
+async def shown(*siblings: Sibling) -> ReplicaJson:
     context = {s.actor: s.counter for s in siblings}
     node = FakeNode()
     held = ReadResponse(Versions(context, siblings), (N1,), 1)

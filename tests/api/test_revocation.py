@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 
 from cluster.api import access
-from cluster.api.access import Tokens
-from cluster.api.http import HttpError, HttpRequest, Send
+from cluster.api.access import AccessTokens
+from cluster.api.http import HttpError, HttpRequest, SendMessage
 from cluster.messages import BroadcastItem
 from cluster.text_files import SecretError, SecretFile
 from cluster.values.members import NodeId
@@ -39,7 +39,7 @@ async def test_removing_a_token_ends_its_feeds_and_no_others(token_file: Path) -
     node = FakeNode()
     async with (
         asyncio.timeout(20),
-        window(node, Tokens(token_file)) as address,
+        window(node, AccessTokens(token_file)) as address,
         aiohttp.ClientSession(f"http://{address}", headers=bearer(REVOKED)) as session,
     ):
         paths = ("/topics/news", "/rooms/lobby/feed")
@@ -61,7 +61,7 @@ async def test_removing_a_token_ends_its_feeds_and_no_others(token_file: Path) -
 async def test_reducing_a_scope_ends_a_feed_that_needs_it(token_file: Path) -> None:
     opened = asyncio.Event()
 
-    async def endless(_send: Send) -> None:
+    async def endless(_send: SendMessage) -> None:
         opened.set()
         await asyncio.Event().wait()
 
@@ -69,7 +69,9 @@ async def test_reducing_a_scope_ends_a_feed_that_needs_it(token_file: Path) -> N
         pytest.fail("the feed sends nothing")
 
     request = HttpRequest("GET", "/", "", bearer(REVOKED))
-    feed = asyncio.ensure_future(Tokens(token_file).guard_stream(endless, request, "write")(send))
+    feed = asyncio.ensure_future(
+        AccessTokens(token_file).close_stream_when_revoked(endless, request, "write")(send)
+    )
     await opened.wait()
     rewrite(token_file, f"read {REVOKED}\n")
     done, _ = await asyncio.wait((feed,), timeout=20)
@@ -82,11 +84,11 @@ def test_revocation_survives_a_failed_read_of_the_file(
     def unreadable(_file: SecretFile) -> list[bytes]:
         raise SecretError(errno.errorcode[errno.EMFILE], kind="file-unreadable")
 
-    tokens, request = Tokens(token_file), HttpRequest("GET", "/", "", bearer(REVOKED))
+    tokens, request = AccessTokens(token_file), HttpRequest("GET", "/", "", bearer(REVOKED))
     rewrite(token_file, f"read {KEPT}\n")
     with monkeypatch.context() as patch:
         patch.setattr(SecretFile, "lines", unreadable)
-        tokens.check(request, "read")
+        tokens.require_scope(request, "read")
     with pytest.raises(HttpError) as rejected:
-        tokens.check(request, "read")
+        tokens.require_scope(request, "read")
     assert rejected.value.status == 401

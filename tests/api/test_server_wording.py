@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.api.access import Tokens
+from cluster.api.access import AccessTokens
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.api.routes_kv import _surviving_versions_note
 from cluster.text_files import SecretError
@@ -25,11 +25,13 @@ def test_server_messages(tmp_path: Path) -> None:
     tokens = tmp_path / "tokens"
     for content in ("", "a-token-without-a-scope\n", "read short\n"):
         tokens.write_text(content)
-        messages.append(error_text(SecretError, Tokens, tokens))
+        messages.append(error_text(SecretError, AccessTokens, tokens))
     expiry = datetime(2030, 1, 1, tzinfo=UTC)
     chain, key = certificate(tmp_path, expiry)
     loaded = Certificate(chain, key)
-    messages += [loaded.check_files(expiry + timedelta(days=days)) for days in (-2, 2)]
+    messages += [loaded.reload_and_check_expiry(expiry + timedelta(days=days)) for days in (-2, 2)]
     key.unlink()
-    messages.append("".join(loaded.check_files(expiry) for _ in range(FAILURES_BEFORE_WARNING)))
+    messages.append(
+        "".join(loaded.reload_and_check_expiry(expiry) for _ in range(FAILURES_BEFORE_WARNING))
+    )
     assert_wording(Path(__file__).with_name("server_wording.txt"), messages, tmp_path)

@@ -22,7 +22,7 @@ from cluster.values.crdt import (
     Update,
 )
 from cluster.values.members import NodeId
-from cluster.values.typed_records import update_versions
+from cluster.values.typed_records import apply_crdt_update
 from cluster.values.versions import EMPTY, Versions, merge, put
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 
@@ -42,7 +42,7 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, dict[
 def made(*updates: Update, actor: str = "n1.1.1") -> Versions:
     held = EMPTY
     for update in updates:
-        after = update_versions(held, actor, update, 1, DataConfig())
+        after = apply_crdt_update(held, actor, update, 1, DataConfig())
         assert isinstance(after, Versions)
         held = after
     return held

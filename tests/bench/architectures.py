@@ -40,7 +40,7 @@ def sweep(
     began = time.monotonic()
     short: dict[int, list[str]] = {}
     lost = stale = unlike = done = 0
-    for played, row in pool.play([expectation_job(expectation, seed) for seed in seeds]):
+    for played, row in pool.run_all([expectation_job(expectation, seed) for seed in seeds]):
         done += 1
         lost += row.measures.lost_count
         stale += row.measures.stale_count

@@ -171,7 +171,7 @@ async def joins(nodes: int, repeats: int) -> bool:
         for _ in range(repeats):
             await settled(on)
             trial = Trial(on, NodeId(""))
-            await on.lab.add()
+            await on.lab.add_node()
             trial.subject = on.lab.nodes.names()[-1]
             await settled(on)
             seen.append(trial.last_to_hold(MemberState.ALIVE, trial.running_at()))

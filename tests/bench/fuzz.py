@@ -41,7 +41,7 @@ from cluster.messages import (
     PutRequest,
     UpdateRequest,
 )
-from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.sent_bytes import COMPOUNDED
 from cluster.sim.clients.keys import KeyLog
@@ -185,7 +185,7 @@ class Fuzz:
         self.said: Counter[str] = Counter()
         self.packets = 0
         self._socket = Socket()
-        self._datagrams = Datagrams(self, TransportFaults(self._rng), ring)
+        self._datagrams = UdpTransport(self, TransportFaults(self._rng), ring)
         self._datagrams.connection_made(self._socket)
         self._member = None if ring is None else ring.datagrams(self._put)
         self._begin()
@@ -235,7 +235,7 @@ class Fuzz:
         answers, self._socket.sent = self._socket.sent, []
         for answer in answers:
             try:
-                member.open(answer, SENDER)
+                member.decrypt(answer, SENDER)
             except SealError:
                 self.said["responses rejected"] += 1
 

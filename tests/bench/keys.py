@@ -25,7 +25,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.config import LAN
 from cluster.effects import PutRecord
 from cluster.facts import NodeStarted, TreeRebuilt
-from cluster.lab.processes import ANY_PORT, NodeStart, start_node
+from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
 from cluster.runtime.storage.store import Store
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -85,7 +85,7 @@ async def hold(keys: int, size: int) -> Held:
     with tempfile.TemporaryDirectory() as directory:
         data = Path(directory, NAME)
         await fill(data, keys, size)
-        start = NodeStart(
+        start = NodeLaunchOptions(
             name=NAME,
             data=str(data),
             cluster="bench",
@@ -100,7 +100,7 @@ async def hold(keys: int, size: int) -> Held:
             return Held(ready, await rebuilt(node.ready.window), memory_mb(node.pid))
         finally:
             node.kill()
-            await node.wait()
+            await node.wait_for_exit_reason()
 
 
 async def rebuilt(window: str) -> float:
@@ -108,7 +108,7 @@ async def rebuilt(window: str) -> float:
     async with HttpApiClient(window) as client:
         fact, _ = await client.snapshot()
         began = fact.at
-        async for facts in client.facts((fact.epoch, 0)):
+        async for facts in client.stream_facts((fact.epoch, 0)):
             for each in facts:
                 if isinstance(each.payload, NodeStarted):
                     began = each.at

@@ -22,7 +22,7 @@ from typing import Final, cast
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.encryption import Keyring
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.values.members import Address
 from tests.bench.supervised_cluster import SupervisedCluster
 
@@ -129,13 +129,13 @@ class LoopbackCluster(SupervisedCluster):
             )
         self._applied[name] = frozenset()
 
-    def begin(self, fault: Episode) -> None:
+    def begin(self, fault: TimedFault) -> None:
         if fault.kind == "kill":
             self.stop(fault.subject)
         else:
             self._minority = frozenset((fault.subject, *fault.peers))
 
-    def end(self, fault: Episode) -> None:
+    def end(self, fault: TimedFault) -> None:
         if fault.kind == "kill":
             self.boot(fault.subject)
         else:
@@ -205,9 +205,9 @@ class LoopbackCluster(SupervisedCluster):
             self._applied.pop(name, None)
             others = [peer for peer in self.names if (peer in minority) != (name in minority)]
             with suppress(HttpApiError):
-                await client.fault("heal")
+                await client.inject_fault("heal")
                 if others:
-                    await client.fault("cut", peers=[*others, *map(self.address, others)])
+                    await client.inject_fault("cut", peers=[*others, *map(self.address, others)])
                     self._cuts += 1
                 if self._running.get(name) is process:
                     self._applied[name] = minority

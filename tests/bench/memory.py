@@ -86,7 +86,7 @@ def seconds_of_facts(path: Path) -> Iterator[list[Fact]]:
     """
     recording = Recording(path)
     begin = recording.begin_us + STARTUP_S * SECOND
-    first, last = recording.position_at(begin), recording.position_at(begin + ROUND_S * SECOND)
+    first, last = recording.seq_at_time(begin), recording.seq_at_time(begin + ROUND_S * SECOND)
     startup, repeated = recording.facts_between(0, first), recording.facts_between(first, last)
     del recording
     yield startup

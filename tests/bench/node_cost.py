@@ -25,7 +25,7 @@ from cluster.config import ProfileName
 from cluster.facts import PulseReported
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
-from cluster.lab.processes import ANY_PORT, NodeStart, start_node
+from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
 from cluster.runtime.process import kill_child
 from cluster.values.members import Address, NodeId
 from tests.bench.figures import figure
@@ -50,7 +50,7 @@ async def starts(repeats: int) -> bool:
     resident: list[float] = []
     for _ in range(repeats):
         with tempfile.TemporaryDirectory() as data:
-            start = NodeStart(
+            start = NodeLaunchOptions(
                 name=NodeId("n1"),
                 data=data,
                 cluster="bench",
@@ -63,7 +63,7 @@ async def starts(repeats: int) -> bool:
             took.append(monotonic() - begin)
             resident.append(resident_mb(process.pid))
             process.kill()
-            await process.wait()
+            await process.wait_for_exit_reason()
     ok = figure("one node: ready", took, "s", budget=0.7)
     return figure("one node, alone: resident", resident, "MB", budget=40.0) and ok
 
@@ -136,7 +136,7 @@ async def bytes_per_s(window: Address, seconds: float) -> float:
     async with HttpApiClient(window) as client:
         fact, _ = await client.snapshot()
         sent = elapsed_us = 0
-        async for facts in client.facts((fact.epoch, 0)):
+        async for facts in client.stream_facts((fact.epoch, 0)):
             for each in facts:
                 pulse = each.payload
                 if isinstance(pulse, PulseReported) and each.at > fact.at - seconds * 1e6:

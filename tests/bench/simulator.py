@@ -25,7 +25,7 @@ import msgspec
 from cluster.config import DEMO, LAN, SECOND
 from cluster.messages import GetRequest, PutRequest
 from cluster.node import SavedState
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import EPOCH_US, START, World
 from cluster.sim.trial import run_trial
 from cluster.sim.workers import reduce_gc_frequency
@@ -81,7 +81,7 @@ def with_clients(seed: int, virtual_s: int = 60) -> float:
 
 def judged(seed: int) -> float:
     """Return the messages per CPU second with the harshest fault schedule and every invariant."""
-    options = draw_options(seed, "hell", 60 * SECOND, 7)
+    options = options_from_seed(seed, "hell", 60 * SECOND, 7)
     began = process_time()
     result = run_trial(options)
     return result.messages / (process_time() - began)

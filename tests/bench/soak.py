@@ -39,7 +39,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import RunHistory
 from cluster.analysis.measures import compute_run_metrics
-from cluster.api.client import Call, PeerClient
+from cluster.api.client import KeyRequest, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.encryption import Keyring
@@ -47,12 +47,12 @@ from cluster.experiments.compare.real import SLACK_S, ProcessNodes
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyOperation, MixedClients, live_values
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
 from cluster.sim.invariants.durability import WriteSurvivalInvariant
 from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.invariants.typed_values import CrdtValueInvariant
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import STEP_US
 from cluster.sim.simulator import RandomStreams, World
 from cluster.values.members import Address, NodeId
@@ -96,7 +96,7 @@ AT_ONCE: Final = 16
 
 def draw_faults(
     seed: int, hosts: int, lasting_s: float, kinds: tuple[HostFault, ...], host_gap_s: float
-) -> list[list[Episode]]:
+) -> list[list[TimedFault]]:
     """Return a random fault schedule for each host, followed by the schedule of partitions. Faults
     in one schedule don't overlap.
     """
@@ -104,9 +104,9 @@ def draw_faults(
     numbers = count(1)
 
     def drawn(
-        rng: Random, gap_s: float, lasts_s: tuple[float, float], one: Callable[[], Episode]
-    ) -> list[Episode]:
-        found: list[Episode] = []
+        rng: Random, gap_s: float, lasts_s: tuple[float, float], one: Callable[[], TimedFault]
+    ) -> list[TimedFault]:
+        found: list[TimedFault] = []
         at = rng.expovariate(1 / gap_s)
         while at < lasting_s:
             # Short faults are more frequent than long ones, as in the simulator.
@@ -116,18 +116,18 @@ def draw_faults(
             at += lasts + rng.expovariate(1 / gap_s)
         return found
 
-    def of_host(rng: Random, name: str) -> Episode:
+    def of_host(rng: Random, name: str) -> TimedFault:
         kind: HostFault = rng.choice(kinds)
         least, most = STEP_US
         step = int(least * (most / least) ** rng.random()) * rng.choice((-1, 1))
-        return Episode(0, kind, 0, 0, name, (), step if kind == "skew" else 0)
+        return TimedFault(0, kind, 0, 0, name, (), step if kind == "skew" else 0)
 
-    def split(rng: Random) -> Episode:
+    def split(rng: Random) -> TimedFault:
         side = sorted(rng.sample(range(1, hosts + 1), rng.randint(1, hosts // 2)))
         first, *others = (f"n{number}" for number in side)
-        return Episode(0, "partition", 0, 0, first, tuple(others))
+        return TimedFault(0, "partition", 0, 0, first, tuple(others))
 
-    found: list[list[Episode]] = []
+    found: list[list[TimedFault]] = []
     for name in (f"n{number}" for number in range(1, hosts + 1)):
         rng = streams.stream(name)
         found.append(
@@ -171,7 +171,7 @@ class FaultyCluster(HostedCluster, SupervisedCluster):
             self._date(host).write_text("0")
             self.boot(name)
 
-    def begin(self, fault: Episode) -> None:
+    def begin(self, fault: TimedFault) -> None:
         name = fault.subject
         host = self.names.index(name)
         match fault.kind:
@@ -188,7 +188,7 @@ class FaultyCluster(HostedCluster, SupervisedCluster):
                 others = tuple(h for h in range(len(self.names)) if h not in side)
                 self.hosts.partition(tuple(side), others)
 
-    def end(self, fault: Episode) -> None:
+    def end(self, fault: TimedFault) -> None:
         name = fault.subject
         match fault.kind:
             case "kill":
@@ -241,7 +241,7 @@ class HostNodes(ProcessNodes):
     def address(self, name: str) -> Address:
         return self._cluster.address(name)
 
-    async def call(self, name: str, request: Call) -> Response:
+    async def call(self, name: str, request: KeyRequest) -> Response:
         return await self._clients[name].call(request)
 
     async def close(self) -> None:
@@ -258,7 +258,7 @@ class NoDiskLost:
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
         return False
 
-    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
+    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, TimedFault]]:
         return []
 
 
@@ -297,7 +297,7 @@ class Judges:
 
 
 async def suffer(
-    cluster: SupervisedCluster, faults: list[Episode], began: float, done: Counter[str]
+    cluster: SupervisedCluster, faults: list[TimedFault], began: float, done: Counter[str]
 ) -> None:
     """Inject and heal the faults of one schedule in order."""
     for fault in faults:
@@ -336,7 +336,7 @@ async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
     """Run the workload and the faults, and then verify the data. Return whether all checks passed."""
     loopback = cluster if isinstance(cluster, LoopbackCluster) else None
     options = replace(
-        draw_options(seed, "hell", int(lasting_s * SECOND), len(cluster.names), rooms=0),
+        options_from_seed(seed, "hell", int(lasting_s * SECOND), len(cluster.names), rooms=0),
         clients=LOOPBACK_CLIENTS if loopback else CLIENTS,
         think_us=THINK_US,
         keys=max(50, int(lasting_s * KEYS_PER_S)),
@@ -366,7 +366,10 @@ async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
                 hurting.create_task(suffer(cluster, faults, began, done))
             while (left := began + lasting_s - monotonic()) > 0:
                 await asyncio.sleep(min(left, TOLD_EVERY_S))
-                print(f"{monotonic() - began:6.0f} s: {clients.history.counts()}", flush=True)
+                print(
+                    f"{monotonic() - began:6.0f} s: {clients.history.counts_by_outcome()}",
+                    flush=True,
+                )
         clients.stop()
         if loopback:
             loopback.resetting = False
@@ -394,10 +397,10 @@ def print_summary(
     whole_s: float,
 ) -> bool:
     log = clients.history
-    plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
+    plain = tuple(op for op in log.operations.values() if not log.crdt_updates(op.key))
     registers = compute_run_metrics(RunHistory(plain, final=final, siblings=True))
     updates = sum(
-        op.outcome == "ok" for key in log.changes for op in log.updates(key) if op.is_mutation
+        op.outcome == "ok" for key in log.changes for op in log.crdt_updates(key) if op.is_mutation
     )
     unread = len(log.changes) - len(final)
     for sentence in sorted(judges.broken):
@@ -406,7 +409,7 @@ def print_summary(
         print(f"exited unexpectedly: {sentence}")
     figures = {
         "faults": dict(done),
-        "operations": log.counts(),
+        "operations": log.counts_by_outcome(),
         "acknowledged_writes": registers.acknowledged + updates,
         "lost": registers.lost_count,
         "broken_promises": len(judges.broken),

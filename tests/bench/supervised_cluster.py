@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.api.http_client import HttpApiError
-from cluster.sim.faults import Episode, node_names
+from cluster.sim.faults import TimedFault, node_names
 from cluster.values.members import Address
 from tests.real.hosts import Clients
 
@@ -42,11 +42,11 @@ class SupervisedCluster(Clients, ABC):
         """Return the address at which a node accepts clients' calls."""
 
     @abstractmethod
-    def begin(self, fault: Episode) -> None:
+    def begin(self, fault: TimedFault) -> None:
         """Inject a fault."""
 
     @abstractmethod
-    def end(self, fault: Episode) -> None:
+    def end(self, fault: TimedFault) -> None:
         """Heal a fault."""
 
     def figures(self) -> dict[str, int]:

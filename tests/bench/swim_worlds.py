@@ -92,7 +92,7 @@ def spread_s(members: int, seed: int, shares: tuple[float, ...], plants: int) ->
         world.watchers.append(watch)
         began = world.now
         _accuse(world, subject)
-        assert world.until(lambda reported=reported: len(reported) >= members, 60 * SECOND), (
+        assert world.run_until(lambda reported=reported: len(reported) >= members, 60 * SECOND), (
             f"seed {seed}"
         )
         runs.append([(reported[_needed(share, members) - 1] - began) / SECOND for share in shares])
@@ -114,7 +114,15 @@ def _accuse(world: World, subject: NodeId) -> None:
     accused = node(world, subject)
     claim = replace(accused.members.own_claim, state=MemberState.SUSPECT)
     packet = Packet(
-        LAN.cluster, NodeId("stranger"), 1, 1, 0, False, Gossip(), (claim,), accused.identity.value
+        LAN.cluster,
+        NodeId("stranger"),
+        1,
+        1,
+        0,
+        False,
+        Gossip(),
+        (claim,),
+        accused.identity.cluster_id,
     )
     accused.handle(Received(packet, Address("10.9.9.9:7000"), 100), world.now)
 
@@ -149,7 +157,7 @@ def periods_to_suspicion(members: int, seed: int, victims: int) -> list[float]:
         died = world.now + 1
         world.kill(name, silent=True)
         victim = NodeId(name)
-        assert world.until(lambda victim=victim: victim in found, 60 * SECOND), f"seed {seed}"
+        assert world.run_until(lambda victim=victim: victim in found, 60 * SECOND), f"seed {seed}"
         waits.append(round((found[victim] - died) / period, 3))
     return waits
 

@@ -16,7 +16,7 @@ from typing import get_args
 import msgspec
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.sim.interactive.commands import Setup, WatchResponse
+from cluster.sim.interactive.commands import Setup, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.steps import StepCommand
@@ -44,7 +44,7 @@ def undo_times(architecture: ArchitectureName, nodes: int, seconds: int) -> list
     for _ in range(play(simulation, f"step; {STEPS}").steps):
         began = perf_counter()
         encoded = msgspec.msgpack.encode(session.handle_command(StepCommand("back")))
-        state = msgspec.msgpack.decode(encoded, type=WatchResponse).stepping
+        state = msgspec.msgpack.decode(encoded, type=SimResponse).stepping
         assert state is not None
         paint_screen("flow", Scene(view, view.at, stepping=StepView(state)), 120, 36)
         times.append(perf_counter() - began)

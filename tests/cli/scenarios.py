@@ -21,10 +21,10 @@ from cluster.values.snapshot import RoomRow, RoomState
 from tests.tui.story import story
 from tests.world import World
 from tui.cli.cluster_queries import FailureHistory
-from tui.cli.commands.flow import pipeline_request
+from tui.cli.commands.flow import build_pipeline_request
 from tui.cli.errors import CommandError, CommandErrorKind
-from tui.cli.text.incidents import IncidentsDocument, incidents
-from tui.cli.text.rooms import RoomsReport, rooms
+from tui.cli.text.incidents import IncidentsDocument, build_incidents_document
+from tui.cli.text.rooms import RoomsReport, build_rooms_report
 from tui.fold.fold import fold
 from tui.view.model import LAB, OBSERVER, ClusterView
 
@@ -41,13 +41,13 @@ def place(
 
 
 def rooms_report(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
-    return rooms(describe_rooms(ClusterRooms(places, silent)))
+    return build_rooms_report(describe_rooms(ClusterRooms(places, silent)))
 
 
 def missing(
     *places: Place, dead: tuple[NodeId, ...], removed: tuple[NodeId, ...] = ()
 ) -> RoomsReport:
-    return rooms(describe_rooms(ClusterRooms(places, (), dead, removed)))
+    return build_rooms_report(describe_rooms(ClusterRooms(places, (), dead, removed)))
 
 
 def called(*words: str) -> argparse.Namespace:
@@ -67,7 +67,7 @@ def stage_reply(spec: FlowSpec, node: str, index: int, **row: int) -> dict[str, 
 
 def quiz(*words: str) -> FlowSpec:
     args = called("start", "quiz", "--on", "n1", "n2", "n3", *words)
-    return msgspec.convert(pipeline_request(args), FlowSpec)
+    return msgspec.convert(build_pipeline_request(args), FlowSpec)
 
 
 FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
@@ -78,7 +78,7 @@ def incidents_at(at: int, make_facts: Callable[[], tuple[Fact, ...]] = story) ->
     nodes' own events, and not those of the fault injector.
     """
     facts = [f for f in make_facts() if f.at <= at and f.node not in (LAB, OBSERVER)]
-    return incidents(FailureHistory(facts, FIVE, [], {}), at)
+    return build_incidents_document(FailureHistory(facts, FIVE, [], {}), at)
 
 
 def view_of(world: World) -> ClusterView:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import masterless
-from cluster.api.access import Tokens
+from cluster.api.access import AccessTokens
 from tui.cli.errors import CommandError
 from tui.cli.settings import read_settings
 
@@ -88,7 +88,7 @@ def test_a_standard_name_can_be_abbreviated() -> None:
 def test_admin_and_hurt_are_the_same_token_scope(tmp_path: Path) -> None:
     path = tmp_path / "tokens.txt"
     path.write_text("".join(f"{scope} {scope * 4}\n" for scope in ("write", "admin", "hurt")))
-    write, admin, faults = (rank for _, rank in Tokens(path)._tokens)
+    write, admin, faults = (rank for _, rank in AccessTokens(path)._tokens)
     assert write < admin == faults
 
 

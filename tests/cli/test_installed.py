@@ -125,7 +125,9 @@ def run_installed(bin_: Path, line: str, home: Path) -> subprocess.CompletedProc
 def test_installed_command_tries_to_connect_with_every_url_scheme(
     scheme: str, installed: Path, tmp_path: Path
 ) -> None:
-    ran = run_installed(installed, f"status {scheme}://{ENGINES[scheme].where}", tmp_path)
+    ran = run_installed(
+        installed, f"status {scheme}://{ENGINES[scheme].short_address_syntax}", tmp_path
+    )
     assert ran.returncode == EXIT_UNREACHABLE, ran.stderr
 
 

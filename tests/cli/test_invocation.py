@@ -328,7 +328,7 @@ def test_malformed_address_is_a_usage_error(text: str) -> None:
 def test_slow_command_prints_the_awaited_address_on_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(http_requests, "can_draw", lambda _stream: True)
+    monkeypatch.setattr(http_requests, "is_ansi_terminal", lambda _stream: True)
     monkeypatch.setattr(http_requests, "SHORT_TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         where = f"127.0.0.1:{deaf.getsockname()[1]}"

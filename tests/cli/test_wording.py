@@ -16,7 +16,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
-from cluster.lab.demo import Ready, _format_ready_line
+from cluster.lab.demo import StartedNode, _format_ready_line
 from cluster.store.ring import PlanError
 from cluster.values.members import NodeId
 from tests.cli.scenarios import (
@@ -42,20 +42,20 @@ from tests.tui.story import (
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
-from tui.cli.text.flow import PipelineWatch, merge_flows
-from tui.cli.text.incidents import incidents, incidents_text
+from tui.cli.text.flow import PipelineWatch, merge_pipeline_reports
+from tui.cli.text.incidents import build_incidents_document, incidents_text
 from tui.cli.text.kv import KvResponse, kv_stderr_lines
 from tui.cli.text.partitions import (
     node_removal_preview,
     plan_rebalance,
     plan_text,
-    transfers,
+    transfers_json,
     transfers_text,
 )
 from tui.cli.text.rooms import explain_missing_rooms, rooms_text
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
-from tui.status.health.restarts import restart_blocker
+from tui.cli.text.status_report import build_status
+from tui.status.health.restarts import restart_wait_reason
 from tui.view.model import NodeView
 
 pytestmark = pytest.mark.wording
@@ -82,7 +82,7 @@ def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100),
         "n3": last_stage,
     }
-    return PipelineWatch().record_and_format(merge_flows(replies), 1_000_000)
+    return PipelineWatch().record_and_format(merge_pipeline_reports(replies), 1_000_000)
 
 
 def ended_flow() -> list[str]:
@@ -92,19 +92,19 @@ def ended_flow() -> list[str]:
         "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),
         "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
     }
-    return PipelineWatch().record_and_format(merge_flows(replies), 1)
+    return PipelineWatch().record_and_format(merge_pipeline_reports(replies), 1)
 
 
 def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
     view = view_at(at)
     node = replace(view.nodes.get(name, NodeView(name)), **changes)
-    return status_text(status(replace(view, nodes={**view.nodes, name: node}), at))
+    return status_text(build_status(replace(view, nodes={**view.nodes, name: node}), at))
 
 
 def restart_wait() -> list[str]:
     view = view_at(QUIET)
     nodes = {**view.nodes, N1: replace(view.nodes[N1], filling=7)}
-    return [restart_blocker(replace(view, nodes=nodes), QUIET)]
+    return [restart_wait_reason(replace(view, nodes=nodes), QUIET)]
 
 
 def write_notes(verb: str, siblings: int) -> list[str]:
@@ -141,7 +141,7 @@ def plans_and_drain() -> list[str]:
         lines.append(str(failure.value))
     world.call("n3", DrainCommand(on=True))
     world.run(0.2)
-    return lines + transfers_text(transfers(view_of(world), world.now))
+    return lines + transfers_text(transfers_json(view_of(world), world.now))
 
 
 WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
@@ -211,7 +211,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["quiz  shed: load shedding  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
     "flow-none": (
-        lambda: PipelineWatch().record_and_format(merge_flows({}), 1),
+        lambda: PipelineWatch().record_and_format(merge_pipeline_reports({}), 1),
         ["No pipelines are running."],
     ),
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),
@@ -224,7 +224,9 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["126 hints delivered, recovered after"],
     ),
     "incidents-incomplete": (
-        lambda: incidents_text(incidents(FailureHistory([], [N1], [N4], {N1: 1_200}), QUIET)),
+        lambda: incidents_text(
+            build_incidents_document(FailureHistory([], [N1], [N4], {N1: 1_200}), QUIET)
+        ),
         ["n4 is not responding, so its event history", "n1 has discarded 1,200 older events"],
     ),
     "transfers-none": (lambda: transfers_text([]), ["No partition transfers are in progress"]),
@@ -286,6 +288,6 @@ def test_output_contains_its_phrases(scenario: str) -> None:
 
 def test_up_prints_the_line_that_the_readme_shows() -> None:
     fields = {"name": "n1", "pid": 27750, "gossip": "127.0.0.1:57396", "window": "127.0.0.1:45083"}
-    line = _format_ready_line(msgspec.convert(fields | {"data": ""}, Ready), json=False)
+    line = _format_ready_line(msgspec.convert(fields | {"data": ""}, StartedNode), json=False)
     assert line == "n1  http   http://127.0.0.1:45083  gossip 127.0.0.1:57396  pid 27750"
     assert line in (Path(__file__).parents[2] / "README.md").read_text("utf-8")

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from cluster.api.access import Tokens
+from cluster.api.access import AccessTokens
 from cluster.client.failover import Failover
 from cluster.client.operations import TopicReader
 from cluster.messages import Refusal, WriteResponse
@@ -153,7 +153,7 @@ async def test_token_and_tls_are_arguments(connect: Any, tmp_path: Path) -> None
     token_file.touch(0o600)
     token_file.write_text(f"write {'x' * 20}\n")
     environment = dict(os.environ)
-    async with window(node(WRITTEN), Tokens(token_file), server_context) as address:
+    async with window(node(WRITTEN), AccessTokens(token_file), server_context) as address:
         async with connect(address, token="x" * 20, tls=trusting) as client:
             await client.increment("k")
         for options, kind in (({"tls": trusting}, "auth"), ({}, "tls")):
@@ -181,7 +181,7 @@ def test_both_clients_have_the_same_methods() -> None:
 
 
 def test_subscription_drops_duplicates_and_reports_gaps() -> None:
-    reader = TopicReader(Failover(("a:1",), 0, lambda: 0), "t", history=True)
+    reader = TopicReader(Failover(("a:1",), 0, lambda: 0), "t", with_history=True)
     line = b'{"topic":"t","origin":"n1","epoch":1,"number":%d,"encoding":"base64","payload":"/w=="}'
     assert reader.decode(line % 1) == ("t", b"\xff", "n1", False)
     assert reader.decode(line % 1) is None

@@ -18,12 +18,18 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
-from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchOrder, WatchResponse
+from cluster.sim.interactive.commands import (
+    AdvanceTime,
+    ManualFault,
+    Setup,
+    SimCommand,
+    SimResponse,
+)
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
-from tui.dashboard.key_operations import choose_node
+from tui.dashboard.key_operations import choose_coordinator
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
@@ -58,7 +64,7 @@ class Tutorial:
         self.now = 0
         self._send(Setup(SEED, nodes=5, rooms=40))
 
-    def _send(self, order: WatchOrder) -> WatchResponse:
+    def _send(self, order: SimCommand) -> SimResponse:
         answer = self._session.handle_command(order)
         assert not answer.refused, answer.refused
         self.now = answer.now
@@ -72,16 +78,16 @@ class Tutorial:
     def run(self, duration_us: int) -> None:
         end = self.now + duration_us
         while self.now < end:
-            self._send(Play(min(end, self.now + STEP_US), within_us=60 * SECOND))
+            self._send(AdvanceTime(min(end, self.now + STEP_US), within_us=60 * SECOND))
 
-    def inject(self, fault: FaultOrder, node: NodeId) -> None:
+    def inject(self, fault: FaultCommand, node: NodeId) -> None:
         self._send(ManualFault(fault, node))
 
     def put(self, key: str, value: str) -> str:
         """Store a key-value pair as the dashboard's `w` shortcut does, and return the message that
         the dashboard displays.
         """
-        node = choose_node(self.view, self.now, key, None)
+        node = choose_coordinator(self.view, self.now, key, None)
         assert node is not None
         self._operation = KeyOperation("put", key, value, node, self.now)
         self._send(ManualRequest(1, "put", node, key.encode(), value.encode()))

@@ -9,8 +9,8 @@ from typing import get_args
 
 import pytest
 
-from cluster.api.http import HttpError, HttpRequest, Upgrade
-from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomsShown
+from cluster.api.http import HttpError, HttpRequest, UpgradeToStream
+from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
 from cluster.api.routes_streams import PipelineListJson
 from cluster.api.server import HttpApi
 from cluster.facts import Fact
@@ -59,10 +59,10 @@ async def test_documented_query_parameters_are_those_that_the_handler_accepts(
         accepted.update(allowed)
         raise HttpError(400, "unknown parameter", "")
 
-    monkeypatch.setattr(HttpRequest, "parameters", record_parameters)
+    monkeypatch.setattr(HttpRequest, "parse_query", record_parameters)
     method, path = name.split()
     for query in ("", *(f"{key}=1" for key in documented)):
-        with suppress(HttpError, Upgrade):
+        with suppress(HttpError, UpgradeToStream):
             await HttpApi(FakeNode()).handle(
                 HttpRequest(method, path, query, {"host": "localhost"})
             )
@@ -90,7 +90,7 @@ def test_every_error_code_is_documented_with_a_status_that_the_source_uses() -> 
         ("Pipeline", FlowSpec),
         ("PipelineList", PipelineListJson),
         ("Room", RoomJson),
-        ("RoomList", RoomsShown),
+        ("RoomList", RoomListJson),
         ("Stage", StageSpec),
     ],
 )

@@ -11,7 +11,7 @@ import pytest
 
 from cluster import facts
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import Play, Replay
+from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.members import ALIVE, DEAD, SUSPECT
@@ -31,7 +31,7 @@ def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
     (text,) = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
     link, session = parse_link(text, TABS_BY_NAME), WatchSession()
     first, last = link.actions[0][0], link.actions[-1][0]
-    play = Play(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
+    play = AdvanceTime(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
     session.handle_command(Replay(link.setup, link.actions, link.shown_from))
     reported: list[facts.Fact] = []
     while True:

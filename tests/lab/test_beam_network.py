@@ -51,11 +51,9 @@ async def link(tmp_path: Path) -> AsyncIterator[Link]:
     accepted: asyncio.Queue[Stream] = asyncio.Queue()
     server = await asyncio.start_server(lambda *s: accepted.put_nowait(s), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1].to_bytes(2)
-    registration = await request(
-        await network.port_mapper(B), b"x" + port + b"M\0\0\6\0\5\0\2n2\0\0"
-    )
+    registration = await request(await network.epmd_port(B), b"x" + port + b"M\0\0\6\0\5\0\2n2\0\0")
     await registration[0].readexactly(6)
-    lookup = await request(await network.port_mapper(A), b"zn2")
+    lookup = await request(await network.epmd_port(A), b"zn2")
     a = await asyncio.open_connection("127.0.0.1", int.from_bytes((await lookup[0].read())[2:4]))
     b = await accepted.get()
     yield Link(network, a, b)
@@ -76,8 +74,8 @@ async def test_split_holds_data_and_the_end_of_a_connection_until_the_heal(link:
 
 async def test_split_holds_lookups_except_those_of_observers(link: Link) -> None:
     await link.network.partition((B,))
-    held = await request(await link.network.port_mapper(A), b"zn2")
-    direct = await request(await link.network.port_mapper(None), b"zn2")
+    held = await request(await link.network.epmd_port(A), b"zn2")
+    direct = await request(await link.network.epmd_port(None), b"zn2")
     assert int.from_bytes((await direct[0].read())[2:4]) == link.b[1].get_extra_info("sockname")[1]
     assert await is_silent(held[0])
     await link.network.heal()

@@ -12,8 +12,8 @@ from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import (
     ANY_PORT,
+    NodeLaunchOptions,
     NodeProcess,
-    NodeStart,
     node_environment,
     start_node,
 )
@@ -37,7 +37,7 @@ async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: 
 
     async def start(name: str) -> NodeProcess:
         data = str(tmp_path / name)
-        start = NodeStart(NodeId(name), data, "lab", "demo", ANY_PORT, ANY_PORT)
+        start = NodeLaunchOptions(NodeId(name), data, "lab", "demo", ANY_PORT, ANY_PORT)
         running.append(await start_node(start, registered.append, server))
         return running[-1]
 
@@ -52,12 +52,12 @@ async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: 
 
         os.kill(server.pid, signal.SIGKILL)
         second.terminate()
-        assert (await second.wait()).endswith(" 0")
+        assert (await second.wait_for_exit_reason()).endswith(" 0")
         third = await start("n3")  # The fork server is dead, so n3 starts without it.
         assert command_line(third.pid) != command_line(first.pid)
     finally:
         for process in running:
             process.kill()
-        ends = [await process.wait() for process in running]
+        ends = [await process.wait_for_exit_reason() for process in running]
         await server.close()
     assert [end.split()[-1] for end in ends] == ["SIGKILL", "0", "SIGKILL"]

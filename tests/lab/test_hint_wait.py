@@ -14,7 +14,7 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
     for _ in range(2):
         slot = show.lab.nodes.create_node()
         slot.http_address = Address(f"{slot.name}:1")
-    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.not_departed)
+    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.current_members)
     asked: list[Address] = []
 
     async def keeps_no_hints(window: Address) -> bool:
@@ -29,7 +29,7 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
 async def test_wait_for_hints_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     show = Demo(DemoOptions(nodes=1), lambda _: None)
     monkeypatch.setattr(cluster, "HINTS_TIMEOUT_NS", 100_000_000)
-    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.not_departed)
+    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.current_members)
     show.lab.nodes.create_node().http_address = Address(
         "127.0.0.1:1"
     )  # Nothing listens on this port.

@@ -95,7 +95,7 @@ async def test_totals_are_counted_without_keeping_operations_by_default() -> Non
 
 
 def test_evicting_old_operations_causes_no_false_violations() -> None:
-    log = LoadHistory(0, kept_max=2)
+    log = LoadHistory(0, operations_max=2)
     for at, value in ((10, b"a"), (20, b"b"), (30, b"c")):
         log.end(log.begin_operation("write", "k", at, value), "ok", at + 5)
     log.end(log.begin_operation("read", "k", 40), "ok", 45, ("a",))
@@ -107,11 +107,11 @@ def test_evicting_old_operations_causes_no_false_violations() -> None:
 
 
 def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
-    log = LoadHistory(0, kept_max=10)
+    log = LoadHistory(0, operations_max=10)
     first = log.begin_operation("write", "k", 10, b"a")
     assert (first.outcome, first.ended) == ("maybe", 0)
-    assert log.running.current_outage(90, log.waiting_since()) == Outage(10, 90)
+    assert log.running.current_outage(90, log.oldest_pending_start()) == Outage(10, 90)
     log.end(first, "ok", 95)
-    assert log.waiting_since() is None
+    assert log.oldest_pending_start() is None
     second = log.begin_operation("write", "k", 100, b"b", (b"a", b"from elsewhere"))
     assert second.dependencies == (first.number,)

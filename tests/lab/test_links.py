@@ -20,7 +20,7 @@ ALL = (N1, N2, N3, N4)
 
 def test_isolation_cuts_both_directions() -> None:
     cuts = LinkCuts()
-    cuts.add(LinkCut("isolate", frozenset((N2,))))
+    cuts.try_add(LinkCut("isolate", frozenset((N2,))))
     assert cuts.nodes_cut_off_from(N2, ALL) == {N1, N3, N4}
     assert cuts.nodes_cut_off_from(N1, ALL) == {N2}
 
@@ -28,8 +28,8 @@ def test_isolation_cuts_both_directions() -> None:
 def test_healing_one_cut_leaves_the_other() -> None:
     cuts = LinkCuts()
     isolation = LinkCut("isolate", frozenset((N4,)))
-    cuts.add(LinkCut("partition", frozenset((N3, N4))))
-    cuts.add(isolation)
+    cuts.try_add(LinkCut("partition", frozenset((N3, N4))))
+    cuts.try_add(isolation)
     assert cuts.nodes_cut_off_from(N4, ALL) == {N1, N2, N3}
     cuts.remove(isolation)
     assert cuts.nodes_cut_off_from(N4, ALL) == {N1, N2}
@@ -37,23 +37,23 @@ def test_healing_one_cut_leaves_the_other() -> None:
 
 def test_a_node_added_during_a_partition_is_on_the_larger_side() -> None:
     cuts = LinkCuts()
-    cuts.add(LinkCut("partition", frozenset((N1,))))
+    cuts.try_add(LinkCut("partition", frozenset((N1,))))
     assert cuts.nodes_cut_off_from(N5, (*ALL, N5)) == {N1}
 
 
 def test_cutting_one_link_does_not_affect_other_links() -> None:
     cuts = LinkCuts()
-    cuts.add(LinkCut("cut", frozenset((N1,)), frozenset((N2,))))
+    cuts.try_add(LinkCut("cut", frozenset((N1,)), frozenset((N2,))))
     assert cuts.nodes_cut_off_from(N1, ALL) == {N2}
     assert cuts.nodes_cut_off_from(N3, ALL) == frozenset()
 
 
 def test_cuts_are_deduplicated_and_bounded() -> None:
     cuts = LinkCuts()
-    assert cuts.add(LinkCut("isolate", frozenset((N1,))))
-    assert not cuts.add(LinkCut("isolate", frozenset((N1,))))
+    assert cuts.try_add(LinkCut("isolate", frozenset((N1,))))
+    assert not cuts.try_add(LinkCut("isolate", frozenset((N1,))))
     for number in range(2 * CUTS_MAX):
-        cuts.add(LinkCut("isolate", frozenset((NodeId(f"x{number}"),))))
+        cuts.try_add(LinkCut("isolate", frozenset((NodeId(f"x{number}"),))))
     assert len(cuts.acts) == CUTS_MAX
 
 

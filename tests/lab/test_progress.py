@@ -62,6 +62,6 @@ async def test_wait_continues_only_during_progress(
     monkeypatch.setattr(readiness, "POLL_INTERVAL_S", 0)
     lab = cluster.Lab(cluster.LabOptions(nodes=1), LabFactEmitter(lambda _fact: None))
     node = lab.nodes.create_node()
-    monkeypatch.setattr(lab.nodes, "running", lab.nodes.not_departed)
+    monkeypatch.setattr(lab.nodes, "running", lab.nodes.current_members)
     monkeypatch.setattr(lab, "http_addresses_by_node", lambda: {node.name: node.http_address})
     assert (await lab.wait_until_serving() and await lab.wait_for_hint_delivery()) is ready

@@ -39,5 +39,5 @@ def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() ->
 
 
 def test_audit_lists_unreadable_keys() -> None:
-    assert LostWriteReport(3, (), ()).unreadable == ()
-    assert LostWriteReport(3, ("a",), ("b",)).unreadable == ("a", "b")
+    assert LostWriteReport(3, (), ()).unreadable_keys == ()
+    assert LostWriteReport(3, ("a",), ("b",)).unreadable_keys == ("a", "b")

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from cluster.lab.cluster import replication_factor_for
-from cluster.lab.processes import NodeStart
+from cluster.lab.processes import NodeLaunchOptions
 from cluster.values.members import Address, NodeId
 
 
 @pytest.mark.parametrize(("nodes", "copies"), [(1, 1), (2, 3), (3, 3), (5, 3)])
 def test_only_a_single_node_cluster_uses_one_replica(nodes: int, copies: int) -> None:
     here = Address("127.0.0.1:1")
-    start = NodeStart(
+    start = NodeLaunchOptions(
         NodeId("n1"), "data", "lab", "demo", here, here, replicas=replication_factor_for(nodes)
     ).command_line()
     configured = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3

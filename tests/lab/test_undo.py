@@ -16,19 +16,19 @@ async def test_latest_action_is_undone_first() -> None:
     history = UndoStack()
     history.push(inverse("start n1 again"))
     history.push(inverse("resume n2"))
-    assert history.label() == "resume n2"
+    assert history.next_step_label() == "resume n2"
     messages: list[str] = []
     while (popped := history.pop()) is not None:
         messages.append(await popped.apply())
     assert messages == ["resume n2", "start n1 again"]
-    assert history.label() == ""
+    assert history.next_step_label() == ""
 
 
 def test_inapplicable_step_is_skipped() -> None:
     history = UndoStack()
     history.push(inverse("start n1 again"))
     history.push(inverse("resume n2", applies=False))
-    assert history.label() == "start n1 again"
+    assert history.next_step_label() == "start n1 again"
 
 
 def test_oldest_step_is_dropped_at_the_limit() -> None:

@@ -9,10 +9,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
+from cluster.lab.cluster_file import architecture_config, load_or_save_architecture
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.ledger import LostWriteReport
-from cluster.lab.processes import ANY_PORT, NodeStart, _start_failure_message
+from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, _start_failure_message
 from cluster.values.members import NodeId
 from tests.runtime.wording import assert_wording, error_text
 
@@ -28,14 +28,14 @@ async def rejection(action: Awaitable[object]) -> str:
 
 
 async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
-    other = founding_architecture("masterless", (N1, N2))
+    load_or_save_architecture(tmp_path, architecture_config("failover", (N1, N2)))
+    other = architecture_config("masterless", (N1, N2))
     lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFactEmitter(lambda _fact: None))
     lab.nodes.create_node().starting = True
     lab.nodes.create_node()
-    start = NodeStart(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
+    start = NodeLaunchOptions(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
     messages = [
-        error_text(LabError, architecture_of_directory, tmp_path, other),
+        error_text(LabError, load_or_save_architecture, tmp_path, other),
         _start_failure_message(start, "REASON"),
         _start_failure_message(start, ""),
         str(LostWriteReport(3, (), ())),

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from random import Random
 
 from cluster.facts import Fact, WorkloadCounted
-from cluster.lab.connections import PutResult, Reading
+from cluster.lab.connections import PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import NodeAddresses
 from cluster.lab.quiz_load import Workload, WorkloadOptions
@@ -40,13 +40,13 @@ class Board:
         self.values[key] = value
         return "acknowledged"
 
-    async def get(self, node: NodeAddresses, key: str) -> Reading | None:
+    async def get(self, node: NodeAddresses, key: str) -> QuorumReadResult | None:
         await asyncio.sleep(0)
         if node.name in self.broken:
             return None
         if key in self.values:
-            return Reading((self.values[key],), {"n1.1.1": 1})
-        return Reading((), {})
+            return QuorumReadResult((self.values[key],), {"n1.1.1": 1})
+        return QuorumReadResult((), {})
 
     async def close(self) -> None:
         pass
@@ -77,7 +77,7 @@ async def test_every_acknowledged_answer_is_readable_when_nothing_was_lost() -> 
     audit = await workload.check_lost_writes()
     await workload.stop()
     assert audit.checked == workload.acknowledged
-    assert audit.unreadable == ()
+    assert audit.unreadable_keys == ()
 
 
 async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
@@ -143,7 +143,7 @@ async def test_repeated_key_is_written_with_the_context_of_a_read() -> None:
     audit = await workload.check_lost_writes()
     await workload.stop()
     assert audit.checked == 40
-    assert audit.unreadable == ()
+    assert audit.unreadable_keys == ()
     assert board.contexts[0] == {}
     assert board.contexts[-1] == {"n1.1.1": 1}
 

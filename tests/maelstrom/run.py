@@ -25,7 +25,7 @@ from tests.maelstrom.report import judge, lines
 from tests.maelstrom.runner import Options
 from tests.maelstrom.topologies import KINDS
 from tests.maelstrom.virtual import run
-from tui.cli.argument_types import parse_milliseconds, parse_output_directory, writable_file
+from tui.cli.argument_types import parse_milliseconds, parse_output_directory, parse_output_file
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -93,7 +93,7 @@ def arguments() -> argparse.ArgumentParser:
     )
     add(
         "--shiviz",
-        type=writable_file,
+        type=parse_output_file,
         metavar="FILE",
         help="write the traced messages, as ShiViz reads them",
     )

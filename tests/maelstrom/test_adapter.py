@@ -54,7 +54,7 @@ def test_init_waits_for_peers_until_a_timeout() -> None:
     answered: list[dict[str, Any]] = []
     while due is not None and not answered:
         talk.now = due
-        lines = map(msgspec.json.decode, talk.adapter.tick(due))
+        lines = map(msgspec.json.decode, talk.adapter.run_timers_and_get_output(due))
         answered = [line for line in lines if line["dest"] == "c0"]
         due = talk.adapter.next_deadline_us()
     assert answered[0]["body"]["type"] == "init_ok"

@@ -51,7 +51,7 @@ class VirtualNode:
     def _tick(self, due: int) -> None:
         if due == self._due:
             self._due = 0
-            self._wrote(self._adapter.tick(self._clock.now()))
+            self._wrote(self._adapter.run_timers_and_get_output(self._clock.now()))
 
     def _wrote(self, lines: list[bytes]) -> None:
         assert not self._adapter.halt_reason, self._adapter.halt_reason

@@ -23,8 +23,8 @@ from cluster.messages import (
     Refusal,
     WriteResponse,
 )
-from cluster.sim.faults import Episode, FaultEpisodeInjector
-from cluster.sim.options import FaultsName, WorldOptions, draw_options
+from cluster.sim.faults import FaultEpisodeInjector, TimedFault
+from cluster.sim.options import FaultProfile, SimOptions, options_from_seed
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
@@ -34,7 +34,7 @@ FOUNDERS = ("n1", "n2", "n3", "n4", "n5")
 CLIENTS = 4
 KEYS = 3
 SERVES_WITHIN_US = 20 * SECOND
-STORM: tuple[FaultsName, ...] = ("kills", "pauses", "partitions", "lossy", "disks", "clocks")
+STORM: tuple[FaultProfile, ...] = ("kills", "pauses", "partitions", "lossy", "disks", "clocks")
 """The kinds of fault. Only one node's disk is wiped or corrupted, so a majority stays intact."""
 EXCLUDED_FAULTS = ("join", "leave")
 """The faults that are never injected, so that the set of members stays fixed."""
@@ -52,7 +52,7 @@ class Storm:
     final: dict[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
 
     def __post_init__(self) -> None:
-        options = draw_options(self.seed, "hell", self.lasting_us, nodes=5)
+        options = options_from_seed(self.seed, "hell", self.lasting_us, nodes=5)
         architecture = ArchitectureConfig(kind=self.kind, founders=FOUNDERS)
         config = replace(
             DEMO,
@@ -66,7 +66,7 @@ class Storm:
         self._open = 0
         self._stopped = False
 
-    def _episodes(self, options: WorldOptions) -> tuple[Episode, ...]:
+    def _episodes(self, options: SimOptions) -> tuple[TimedFault, ...]:
         found = [
             episode
             for name in STORM
@@ -139,7 +139,9 @@ class Storm:
         self.faults.heal()
         world.run(world.now + 5 * SECOND)
         self._stopped = True
-        assert world.until(lambda: not self._open, 10 * SECOND), "an operation was never answered"
+        assert world.run_until(lambda: not self._open, 10 * SECOND), (
+            "an operation was never answered"
+        )
         self.final = {f"k{k}": self._read(f"k{k}") for k in range(KEYS)}
 
     def _read(self, key: str) -> tuple[str, ...]:
@@ -149,7 +151,7 @@ class Storm:
         while not found and self.world.now < end:
             box: list[Response | None] = []
             self.world.ask("n3", GetRequest(key.encode()), box.append)
-            self.world.until(lambda box=box: bool(box), 3 * SECOND)
+            self.world.run_until(lambda box=box: bool(box), 3 * SECOND)
             if box and isinstance(box[0], ReadResponse):
                 found.append(box[0].versions)
             else:

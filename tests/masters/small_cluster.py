@@ -43,13 +43,13 @@ class Mastered:
 
     def until(self, condition: Callable[[], bool], seconds: float = 20) -> bool:
         """Run until the condition holds, and return False on timeout."""
-        return self.world.until(condition, int(seconds * SECOND))
+        return self.world.run_until(condition, int(seconds * SECOND))
 
     def ask(self, node: str, request: Request) -> Response | None:
         """Send a request and wait for the response."""
         box: list[Response | None] = []
         self.world.ask(node, request, box.append)
-        assert self.world.until(lambda: bool(box), PATIENCE_US), f"{node} never answered"
+        assert self.world.run_until(lambda: bool(box), PATIENCE_US), f"{node} never answered"
         return box[0]
 
     def put(self, node: str, key: str, value: str) -> str:

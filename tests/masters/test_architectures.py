@@ -425,7 +425,7 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
         assert cluster.put("n2", f"k{number}", "v") == "ok"
     disk = cluster.world.host(name).disk
     for partition, key in disk.record_keys():
-        disk.corrupt_record(partition, key)
+        disk.try_corrupt_record(partition, key)
     answers = [cluster.get("n4", f"k{number}") for number in range(6)]
     assert set(answers) <= {"v", "!no master", "!not the master", "!no answer"}
     assert cluster.until(lambda: [cluster.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)

@@ -72,7 +72,7 @@ def test_member_that_joined_unchecked_neither_follows_nor_votes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A node of an earlier release admits a member even if their lists of initial voters differ."""
-    monkeypatch.setattr(FoundingVoters, "has_other_voters", lambda *_: False)
+    monkeypatch.setattr(FoundingVoters, "differs_from_peer", lambda *_: False)
     cluster = ThreeVoters("n1", "n2")
     cluster.configure("n3", FIVE)
     cluster.start("n3")

@@ -118,8 +118,8 @@ def test_checker_detects_a_master_that_recovers_without_a_majority(
             recovery._needed = 1
             recover(self)
 
-    recover = Majority._recover
-    monkeypatch.setattr(Majority, "_recover", planted)
+    recover = Majority._advance_recovery
+    monkeypatch.setattr(Majority, "_advance_recovery", planted)
     assert seen_within(20)
 
 

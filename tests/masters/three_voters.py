@@ -28,7 +28,7 @@ class ThreeVoters(Mastered):
         self.wait(3)
 
     def start(self, name: str, *, restored: bool = False) -> None:
-        self.world.start(name, tuple(n for n in THREE if n != name), restored=restored)
+        self.world.start(name, tuple(n for n in THREE if n != name), from_backup=restored)
 
     def configure(
         self, name: str, founders: tuple[str, ...], kind: ArchitectureName = "majority"

@@ -62,7 +62,7 @@ class Lone:
 
     def hear(self, heard: Packet) -> list[Effect]:
         source = Address(f"10.0.0.{heard.sender[1:]}:7000")
-        heard = replace(heard, identity=self.node.identity.value)
+        heard = replace(heard, identity=self.node.identity.cluster_id)
         return self.node.handle(Received(heard, source, 100), self.now)
 
     def fire(self, *timer: str, late_us: int = 0) -> list[Effect]:

@@ -59,7 +59,7 @@ def test_resumed_node_does_not_evict_a_member_based_on_stale_state() -> None:
     evict_after = DEMO.membership.evict_after_us
     one.now += 8 * 3_600_000_000
     one.fire("evict", "n3", late_us=8 * 3_600_000_000 - evict_after)
-    assert one.belief("n3").state.word == "dead"
+    assert one.belief("n3").state.label == "dead"
     one.now += evict_after
     one.fire("evict", "n3")
-    assert one.belief("n3").state.word == "removed"
+    assert one.belief("n3").state.label == "removed"

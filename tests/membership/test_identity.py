@@ -28,7 +28,7 @@ A, B = ("a1", "a2", "a3"), ("b1", "b2", "b3")
 class ReleaseWithoutIdentities(ClusterIdentity):
     """Simulates old releases (up to commit 04459d9), which neither send nor check a cluster ID."""
 
-    def boot(self, event: Booted, records: Records) -> None:
+    def load_or_create(self, event: Booted, records: Records) -> None:
         pass
 
     def accepts(self, packet: Packet) -> bool:
@@ -37,7 +37,7 @@ class ReleaseWithoutIdentities(ClusterIdentity):
 
 def identities(world: World, names: Iterable[str]) -> set[str]:
     nodes = (world.host(name).node for name in names)
-    return {node.identity.value for node in nodes if node is not None}
+    return {node.identity.cluster_id for node in nodes if node is not None}
 
 
 def view(world: World, name: str) -> set[str]:
@@ -57,7 +57,7 @@ def whole(world: World, names: tuple[str, ...]) -> bool:
 def found(world: World, names: tuple[str, ...]) -> None:
     for name in names:
         world.start(name, () if name == names[0] else names[:1])
-    assert world.until(lambda: whole(world, names), 20 * SECOND)
+    assert world.run_until(lambda: whole(world, names), 20 * SECOND)
     world.run(world.now + SECOND)  # Wait until every node has stored the member list.
 
 
@@ -113,7 +113,7 @@ def test_old_disks_get_one_identity_when_all_nodes_start_at_once(size: int, seed
     stop(world, A[:size])
     for name in A[:size]:
         world.start(name)
-    assert world.until(lambda: whole(world, A[:size]), 20 * SECOND)
+    assert world.run_until(lambda: whole(world, A[:size]), 20 * SECOND)
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -131,7 +131,7 @@ def test_old_disks_converge_on_one_identity_after_starting_in_a_partition(seed: 
         world.run(world.now + 10 * SECOND)
     assert len(identities(world, names)) == 2
     world.network.heal()
-    assert world.until(lambda: whole(world, names), 30 * SECOND)
+    assert world.run_until(lambda: whole(world, names), 30 * SECOND)
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -144,7 +144,7 @@ def test_rolling_upgrade_loses_no_members(monkeypatch: pytest.MonkeyPatch, seed:
         world.kill(name)
         world.run(world.now + SECOND)
         world.start(name)
-        assert world.until(lambda: all(view(world, n) == set(A) for n in A), 20 * SECOND), name
+        assert world.run_until(lambda: all(view(world, n) == set(A) for n in A), 20 * SECOND), name
         if index == 0:
             # During the upgrade, a node of the old release crashes and a new node joins.
             with monkeypatch.context() as old:
@@ -152,10 +152,12 @@ def test_rolling_upgrade_loses_no_members(monkeypatch: pytest.MonkeyPatch, seed:
                 world.kill("a3")
                 world.start("a3")
                 world.start("a4", ("a1",))
-            assert world.until(lambda: all(view(world, n) == {*A, "a4"} for n in A), 20 * SECOND)
+            assert world.run_until(
+                lambda: all(view(world, n) == {*A, "a4"} for n in A), 20 * SECOND
+            )
             world.leave("a4")
             world.run(world.now + 10 * SECOND)
-    assert world.until(lambda: whole(world, A), 20 * SECOND)
+    assert world.run_until(lambda: whole(world, A), 20 * SECOND)
 
 
 def test_two_old_clusters_stay_separate_after_their_first_start() -> None:
@@ -181,7 +183,7 @@ def test_wiped_founder_rejoins_without_seeds() -> None:
     world.wipe_disk("a1")
     world.run(world.now + SECOND)
     world.start("a1")
-    assert world.until(lambda: whole(world, A), 20 * SECOND)
+    assert world.run_until(lambda: whole(world, A), 20 * SECOND)
     assert identities(world, A) == before
 
 
@@ -193,7 +195,7 @@ def test_mutually_seeded_nodes_form_one_cluster_even_after_a_power_cut(
     for _ in range(3):
         for name in A:
             world.start(name, tuple(n for n in A if n != name))
-        assert world.until(lambda: whole(world, A), 20 * SECOND)
+        assert world.run_until(lambda: whole(world, A), 20 * SECOND)
         world.run(world.now + SECOND)
         stop(world, A, forget=False)
 
@@ -204,7 +206,7 @@ def test_joining_two_clusters_keeps_the_older_identity() -> None:
     older = identities(world, A)
     found(world, B)
     world.ask("b2", JoinCommand(world.host("a2").address), lambda _done: None)
-    assert world.until(lambda: whole(world, (*A, *B)), 20 * SECOND)
+    assert world.run_until(lambda: whole(world, (*A, *B)), 20 * SECOND)
     assert identities(world, A) == older
 
 
@@ -239,10 +241,10 @@ def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
     at = Address("10.0.0.4:7000"), Address("10.0.0.4:8000")
     joiner = cluster.node.Node(NodeId("n4"), EPOCH, *at, config, Disk(), Random(1))
     joiner.handle(Booted((Address("10.0.0.1:7000"),), 1, "4", joins=True), member.now)
-    identity = joiner.identity.value
+    identity = joiner.identity.cluster_id
     effects = joiner.handle(Received(answer, Address("10.0.0.1:7000"), 100), member.now)
     (halt,) = (e for e in effects if isinstance(e, Halt))
     assert halt.failed
     assert halt.kind == "partitions-differ"
     assert "--partitions 64" in halt.reason
-    assert joiner.identity.value == identity
+    assert joiner.identity.cluster_id == identity

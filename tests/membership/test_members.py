@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import PACKET_BYTES_MAX
-from cluster.membership.gossip_queue import GossipQueue, max_claim_bytes
+from cluster.membership.gossip_queue import GossipQueue, max_encoded_size
 from cluster.membership.member_table import MemberTable
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from tests.membership.lone_node import claim
@@ -33,7 +33,7 @@ def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> N
         assert roster.version > version
         others = sorted(n for n in held if n != "n1")
         for worst in MemberState:
-            assert roster.others(worst) == tuple(n for n in others if held[n].state <= worst)
+            assert roster.peers(worst) == tuple(n for n in others if held[n].state <= worst)
         gone = (MemberState.DEAD, MemberState.REMOVED)
         assert roster.dead_members() == tuple(n for n in others if held[n].state in gone)
         assert roster.ring_members() == tuple(n for n in sorted(held) if held[n].on_ring)
@@ -49,7 +49,9 @@ def test_digests_are_equal_exactly_when_the_tables_are_equal(
         one.put(change)
     for change in b + a:
         two.put(change)
-    same = [c.order for c in one.all_claims()] == [c.order for c in two.all_claims()]
+    same = [c.precedence_key for c in one.all_claims()] == [
+        c.precedence_key for c in two.all_claims()
+    ]
     assert (one.digest() == two.digest()) is (same and len(one.claims) == len(two.claims))
 
 
@@ -58,8 +60,8 @@ def test_a_member_that_moved_is_found_at_its_new_address_only() -> None:
     roster.put(claim("n2"))
     moved = replace(claim("n2"), gossip=Address("10.9.9.9:7000"))
     roster.put(moved)
-    assert roster.name_at(moved.gossip) == "n2"
-    assert roster.name_at(claim("n2").gossip) is None
+    assert roster.name_by_address(moved.gossip) == "n2"
+    assert roster.name_by_address(claim("n2").gossip) is None
 
 
 def test_reused_address_stays_with_its_new_owner() -> None:
@@ -68,7 +70,7 @@ def test_reused_address_stays_with_its_new_owner() -> None:
     successor = replace(claim("n3"), gossip=claim("n2").gossip)
     roster.put(successor)
     roster.put(replace(claim("n2"), gossip=Address("10.9.9.9:7000")))
-    assert roster.name_at(successor.gossip) == "n3"
+    assert roster.name_by_address(successor.gossip) == "n3"
 
 
 @given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))
@@ -80,8 +82,8 @@ def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], r
     newest = {c.name: c for c in news}
     for _ in range(200):
         least = min(waiting.values(), default=0)
-        taken = rumours.take(room, 9)
-        assert sum(max_claim_bytes(c) for c in taken) <= room
+        taken = rumours.take_updates(room, 9)
+        assert sum(max_encoded_size(c) for c in taken) <= room
         assert all(c == newest[c.name] for c in taken)
         if taken:
             assert waiting[taken[0].name] == least
@@ -90,4 +92,4 @@ def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], r
             if waiting[c.name] == 2:
                 del waiting[c.name]
         assert len(rumours) == len(waiting)
-    assert (not waiting) is (room >= max(max_claim_bytes(c) for c in newest.values()))
+    assert (not waiting) is (room >= max(max_encoded_size(c) for c in newest.values()))

@@ -48,7 +48,7 @@ def found(world: World) -> int:
 
 def suspects(world: World) -> set[str]:
     """Return the members whose disks were replaced and might be missing data."""
-    known = {name for node in world.live() for name in node.members.replaced.names()}
+    known = {name for node in world.live() for name in node.members.replaced.member_names()}
     if len(known) < world.config.data.write_quorum:
         return set()
     return known & {node.name for node in world.live() if node.transfers.unproven}
@@ -98,7 +98,7 @@ def test_replacing_disks_one_at_a_time_loses_nothing() -> None:
         assert not suspects(world)
     assert found(world) == len(KEYS)
     world.run(60)
-    assert not any(node.members.replaced.names() for node in world.live())
+    assert not any(node.members.replaced.member_names() for node in world.live())
 
 
 def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None:

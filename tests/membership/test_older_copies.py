@@ -31,6 +31,6 @@ def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> 
     assert host.halted is None
     assert host.disk.commits > original_commits
     world.network.heal()
-    assert world.until(lambda: host.halted is not None, 20 * SECOND)
+    assert world.run_until(lambda: host.halted is not None, 20 * SECOND)
     assert host.halted is not None
     assert host.halted.kind == "older-copy"

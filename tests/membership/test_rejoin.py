@@ -141,7 +141,7 @@ def test_partition_of_several_hours_heals_within_the_configured_bound(
     world.heal()
 
     def one_view() -> bool:
-        return all(len(n.members.others(ALIVE)) == 4 for n in world.live()) and world.agreed()
+        return all(len(n.members.peers(ALIVE)) == 4 for n in world.live()) and world.agreed()
 
     world.until(one_view, config.membership.heal_bound_us(5) / SECOND, f"one view, seed {seed}")
 

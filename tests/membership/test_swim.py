@@ -310,7 +310,7 @@ def test_a_partition_of_any_length_heals() -> None:
     world.partition(("n1",), ("n2",), ("n3",))
     world.run(600)
     world.heal()
-    world.until(lambda: world.agreed() and len(world.node("n1").members.others(ALIVE)) == 2, 10)
+    world.until(lambda: world.agreed() and len(world.node("n1").members.peers(ALIVE)) == 2, 10)
 
 
 def test_leaving_node_answers_each_leave_request_once() -> None:

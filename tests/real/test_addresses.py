@@ -14,7 +14,7 @@ from subprocess import PIPE, Popen
 import msgspec
 import pytest
 
-from cluster.runtime.process import Ready
+from cluster.runtime.process import StartedNode
 from cluster.values.members import Address
 from tests.real.hosts import (
     STARTED_WITHIN_S,
@@ -115,7 +115,7 @@ def test_cluster_runs_on_ipv6(tmp_path: Path) -> None:
             node = ending.enter_context(Popen([*command, *places], stdout=PIPE))
             ending.callback(node.kill)
             assert node.stdout is not None
-            ready = msgspec.json.decode(node.stdout.readline(), type=Ready)
+            ready = msgspec.json.decode(node.stdout.readline(), type=StartedNode)
             seeds = ["--join", ready.gossip]
             windows.append(ready.window)
         asyncio.run(play())

@@ -17,12 +17,12 @@ FIXED: tuple[ArchitectureName, ...] = ("single", "primary")
 @pytest.mark.parametrize("kind", FIXED)
 async def test_late_joiner_uses_the_same_master(kind: ArchitectureName) -> None:
     async with stage(nodes=3, architecture=kind) as show:
-        await show.lab.add()
+        await show.lab.add_node()
         await show.until(lambda: len(masters(show)) == 4, "the fourth knows a master")
         assert masters(show) == dict.fromkeys(show.lab.nodes.names(), "n1")
         assert await show.lab.wait_until_serving()
         await show.answers(40)
-        assert not (await show.quiz.check_lost_writes(50)).unreadable
+        assert not (await show.quiz.check_lost_writes(50)).unreadable_keys
 
 
 @pytest.mark.parametrize("kind", FIXED)
@@ -39,7 +39,7 @@ async def test_no_write_is_acknowledged_while_the_fixed_master_is_down(
         await show.lab.undo()
         await show.answers(20)
         await show.lab.wait_until_serving()
-        assert not (await show.quiz.check_lost_writes(50)).unreadable
+        assert not (await show.quiz.check_lost_writes(50)).unreadable_keys
 
 
 async def test_failover_and_majority_replace_a_dead_master() -> None:
@@ -57,7 +57,7 @@ async def test_failover_and_majority_replace_a_dead_master() -> None:
             await show.lab.undo()
             assert await show.lab.wait_until_serving()
             if kind == "majority":
-                assert not (await show.quiz.check_lost_writes(50)).unreadable
+                assert not (await show.quiz.check_lost_writes(50)).unreadable_keys
 
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:

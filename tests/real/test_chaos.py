@@ -119,7 +119,7 @@ async def _unequal(on: Stage, since: int) -> list[str]:
         found += [
             f"{name} and {each.peer}: {each}"
             for each in state.trees
-            if each.shared and (each.at <= since or not each.clean)
+            if each.shared and (each.at <= since or not each.is_in_sync)
         ]
         found += [f"{name} compares with nobody"] if not state.trees else []
     return found
@@ -142,7 +142,7 @@ async def _judge(on: Stage, counting: Counting) -> None:
             least = counting.acknowledged[which]
             value = await counting.read(node, which)
             assert least <= value <= least + counting.maybe[which], (which, value, least)
-    assert audit.unreadable == ()
+    assert audit.unreadable_keys == ()
     assert audit.checked >= 1_000
 
 

@@ -18,7 +18,7 @@ from cluster.experiments.compare.results import ArchitectureResult, result_viola
 from cluster.experiments.compare.schedules import plan_fault_schedule
 from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.lab.lab_facts import LabError
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
@@ -40,7 +40,7 @@ async def test_killing_the_single_master_causes_a_total_outage() -> None:
     assert found.during.ok == 0
     assert found.during.attempted_count > 40
     assert {each.node for each in found.asked if each.tried} == {"n2", "n3", "n4", "n5"}
-    assert found.strip[4].success_rate == found.strip[-1].success_rate == 1.0
+    assert found.outcome_timeline[4].success_rate == found.outcome_timeline[-1].success_rate == 1.0
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
     assert found.measures.lost_count == found.measures.unread == 0
     assert found.messages > 100
@@ -65,7 +65,7 @@ async def test_partition_loses_no_writes_and_blocks_the_minority_only_under_majo
 
 async def test_plan_with_an_unknown_node_is_rejected() -> None:
     planned = plan_fault_schedule("kill-one", 1, SHORT_US)
-    bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
+    bad = replace(planned, episodes=(TimedFault(1, "kill", 0, SECOND, "n9"),))
     with raises_kind(LabError, "unknown-node", "n9"):
         await RealProcessComparison(
             ComparisonJob("kill-one", 1, "single", SHORT_US), bad

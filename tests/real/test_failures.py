@@ -28,7 +28,7 @@ async def nothing_lost(on: Stage) -> None:
     await on.quiz.pause()
     assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"
     audit = await on.quiz.check_lost_writes()
-    assert audit.unreadable == ()
+    assert audit.unreadable_keys == ()
     assert audit.checked == on.quiz.acknowledged >= 40
 
 
@@ -88,7 +88,7 @@ async def test_a_partition_heals_without_losing_an_acknowledged_answer() -> None
 @pytest.mark.slow
 async def test_added_node_receives_its_partitions_without_data_loss() -> None:
     async with stage(3) as on:
-        await on.lab.add()
+        await on.lab.add_node()
         await on.until(on.all_alive, "all four agree")
         await on.until(lambda: on.view.nodes[N4].keys > 0, "n4 holds keys")
         await recovered(on)

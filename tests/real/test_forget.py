@@ -36,4 +36,4 @@ async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk(
         await play.lab.restart(N4)
         await play.until(play.all_alive, "n4 to be a new member")
         await play.answers(20)
-        assert not (await play.quiz.check_lost_writes()).unreadable
+        assert not (await play.quiz.check_lost_writes()).unreadable_keys

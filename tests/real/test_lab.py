@@ -217,7 +217,7 @@ async def test_heal_ends_a_cut_of_another_client_and_keeps_the_labs_delay(rig: R
     lab = rig.lab
     await lab.links.set_packet_delay(N1, 5)
     delay = await active_faults(lab, N1)
-    await LocalApiClient(lab.nodes.get(N1).http_address).fault("cut", direction="out")
+    await LocalApiClient(lab.nodes.get(N1).http_address).inject_fault("cut", direction="out")
     await lab.links.heal()
     assert await active_faults(lab, N1) == delay
     with raises_kind(LabError, "not-cut"):

@@ -8,7 +8,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.status.health.alarms import alarms
-from tui.status.health.checks import lost_disks
+from tui.status.health.checks import nodes_with_lost_data
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
@@ -47,7 +47,9 @@ async def test_keys_are_readable_again_after_the_disks_are_remounted() -> None:
         )
         await power_cut(on)
         await start(on)
-        await on.until(lambda: lost_disks(on.view, now()) == (N2, N3), "the loss to be told")
+        await on.until(
+            lambda: nodes_with_lost_data(on.view, now()) == (N2, N3), "the loss to be told"
+        )
         await power_cut(on)
         for place in places:
             place.rename(place.with_name(f"{place.name}-new"))

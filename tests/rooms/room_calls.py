@@ -9,7 +9,7 @@ from cluster.inputs import RequestId
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms.process import RoomProcess
 from cluster.values.members import NodeId
-from cluster.values.rooms import Keep, Token
+from cluster.values.rooms import Durability, Token
 from tests.world import World
 
 QUESTION = {"number": 1, "question": "?", "choices": ["a", "b"], "right": 0, "points": 10}
@@ -33,7 +33,7 @@ class Show:
         assert isinstance(response, Refusal), response
         return response
 
-    def open(self, at: str, room: str, keep: Keep = "checkpoint") -> RoomResponse:
+    def open(self, at: str, room: str, keep: Durability = "checkpoint") -> RoomResponse:
         """Create a quiz room, and post the first question of the quiz."""
         response = self.world.call(at, RoomRequest(room, "open", b"{}", "quiz", keep), 8)
         assert isinstance(response, RoomResponse), response

@@ -23,8 +23,8 @@ from cluster.rooms.json_room import (
     _decode_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.values.room_jobs import REMINDERS_MAX, JobResult, RoomJob, WorkerReport, failed
-from cluster.values.rooms import Keep, decode_checkpoint
+from cluster.values.room_jobs import REMINDERS_MAX, JobResult, RoomJob, WorkerReport, failed_result
+from cluster.values.rooms import Durability, decode_checkpoint
 from cluster.values.snapshot import RoomCode
 from tests.rooms.room_calls import Show, request
 from tests.world import World
@@ -32,7 +32,7 @@ from tests.world import World
 pytestmark = pytest.mark.usefixtures("restore_behaviours")
 
 CRASHES, STALLS = DEMO.rooms.quarantine_crashes, DEMO.rooms.quarantine_stalls
-KILLED = failed("fatal", "killed")
+KILLED = failed_result("fatal", "killed")
 
 
 class UnprintableError(Exception):
@@ -79,12 +79,12 @@ def start(size: int = 3, seed: int = 1, *, in_worker: bool = False) -> Show:
 
 
 def opening(
-    room: str, keep: Keep = "checkpoint", kind: str = "scripted", **state: str
+    room: str, keep: Durability = "checkpoint", kind: str = "scripted", **state: str
 ) -> RoomRequest:
     return RoomRequest(room, "open", json.dumps(state).encode(), kind, keep)
 
 
-def open_room(show: Show, room: str, keep: Keep = "checkpoint", **state: str) -> RoomResponse:
+def open_room(show: Show, room: str, keep: Durability = "checkpoint", **state: str) -> RoomResponse:
     response = show.world.call("n1", opening(room, keep, **state))
     assert isinstance(response, RoomResponse), response
     return response
@@ -173,7 +173,7 @@ def test_reminders_cannot_accumulate_without_bound() -> None:
 
 
 @pytest.mark.parametrize(("keep", "size"), [("checkpoint", 300_000), ("memory", 9_000_000)])
-def test_an_oversized_state_is_rejected(keep: Keep, size: int) -> None:
+def test_an_oversized_state_is_rejected(keep: Durability, size: int) -> None:
     show = start()
     grow = f"state['x'] = 'x' * {size}"
     refusal = show.world.call("n1", opening("r", keep, init=grow))

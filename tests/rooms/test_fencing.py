@@ -19,9 +19,9 @@ from cluster.values.rooms import (
     CONTENT_TYPE,
     FENCED,
     Token,
+    blocking_token_number,
     encode_checkpoint,
     format_fence_error,
-    read_fence,
     room_key,
 )
 from cluster.values.versions import Record, Sibling, Versions
@@ -56,15 +56,15 @@ def test_release_0_1_reads_the_token_from_current_messages() -> None:
 def test_token_is_read_from_messages_of_release_0_1() -> None:
     encoded = msgspec.msgpack.encode(OldRefusal(409, "fenced", OLD_SENTENCE))
     refusal = msgspec.msgpack.decode(encoded, type=Refusal)
-    assert (refusal.fence, read_fence(refusal.fence, refusal.detail)) == (0, 41)
+    assert (refusal.fence, blocking_token_number(refusal.fence, refusal.detail)) == (0, 41)
     encoded = msgspec.msgpack.encode(OldReplicaWritten(5, OLD_SENTENCE))
     written = msgspec.msgpack.decode(encoded, type=ReplicaWritten)
-    assert (written.fence, read_fence(written.fence, written.refused)) == (0, 41)
+    assert (written.fence, blocking_token_number(written.fence, written.refused)) == (0, 41)
 
 
 def test_the_field_takes_precedence_and_other_failures_are_not_fences() -> None:
-    assert read_fence(42, OLD_SENTENCE) == 42
-    assert read_fence(0, "the disk is full") == 0
+    assert blocking_token_number(42, OLD_SENTENCE) == 42
+    assert blocking_token_number(0, "the disk is full") == 0
 
 
 def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
@@ -84,7 +84,7 @@ def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
     rooms, key = world.node(home).rooms, room_key(ROOM)
     for name in world.owners(key):
         if name != home or known_locally:
-            world.change_disk(name, PutRecord(rooms.homes.partition(ROOM), key, record))
+            world.change_disk(name, PutRecord(rooms.homes.partition_of_room(ROOM), key, record))
     responses: list[object] = []
     put = PutRequest(key, encode_checkpoint(checkpoint), CONTENT_TYPE, process.context)
     rooms.runner.submit_to_store(put, responses.append)

@@ -39,7 +39,7 @@ def test_heir_keeps_the_state_of_a_process_that_crashes_during_a_record_read(
     show.open("n1", "room-7", "heir")
     show.answer("n1", "room-7", "ada")
     home = show.runner("room-7")
-    show.world.node(home).rooms.claims.start("room-7", "merged")
+    show.world.node(home).rooms.claims.acquire("room-7", "merged")
     assert show.refused(home, "room-7", {"crash": {}}).status == 500
     show.world.until(lambda: show.settled("room-7"), 1, "it is back")
     assert show.scores("n1", "room-7") == {"ada": 10}
@@ -89,7 +89,7 @@ def test_room_reopened_after_an_indeterminate_close_survives_its_node() -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
     node = world.node(home)
-    owners = node.placement.ring.owners[node.rooms.homes.partition("room-7")]
+    owners = node.placement.ring.owners[node.rooms.homes.partition_of_room("room-7")]
     near = next(owner for owner in owners if owner != home)
     for name in world.hosts:
         if name not in (home, near):

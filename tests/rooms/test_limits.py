@@ -26,7 +26,7 @@ def test_isolated_node_survives_thousands_of_pending_claims() -> None:
     node = world.node("n1")
     names = [f"room-{i}" for i in range(3_000)]
     world.partition(("n1",), ("n2", "n3", "n4", "n5"))
-    world.until(lambda: len(node.members.others(MemberState.SUSPECT)) == 0, 20, "it is alone")
+    world.until(lambda: len(node.members.peers(MemberState.SUSPECT)) == 0, 20, "it is alone")
     for name in names:
         world.ask("n1", RoomRequest(name, "open", b"{}"))
     world.run(1)
@@ -44,7 +44,7 @@ def test_room_whose_owners_are_all_down_is_not_reported_as_missing() -> None:
     show = Show(world)
     show.open("n1", "room-7")
     owners = world.node("n1").placement.ring.owners[
-        world.node("n1").rooms.homes.partition("room-7")
+        world.node("n1").rooms.homes.partition_of_room("room-7")
     ]
     left = next(NodeId(n) for n in ("n1", "n2", "n3", "n4", "n5") if n not in owners)
     for owner in owners:

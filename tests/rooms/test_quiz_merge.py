@@ -117,8 +117,8 @@ def test_merged_quiz_counts_every_answer_point_and_cheer_once(
     played = play(history)
     whole = reduce(QUIZ.merge, played.states)
     assert whole.scores() == played.points
-    assert whole.answers() == played.answers
-    assert whole.cheers() == played.cheers
+    assert whole.answer_count() == played.answers
+    assert whole.cheer_count() == played.cheers
     assert sum(played.points.values()) == 10 * whole.correct_answer_count()
 
 
@@ -160,7 +160,7 @@ def test_the_score_after_a_split_is_the_sum_of_both_sides() -> None:
     right = answer(answer(ask(before, 3, "2.n4"), "ada", 3, "2.n4"), "bob", 3, "2.n4")
     whole = QUIZ.merge(left, right)
     assert whole.scores() == {"ada": 30, "bob": 10}
-    assert whole.answers() == before.answers() + 1 + 2
+    assert whole.answer_count() == before.answer_count() + 1 + 2
     assert whole.question is not None
     assert whole.question.number == 3
 

@@ -64,7 +64,7 @@ def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
     show.open("n1", "room-7")
     giver = show.runner("room-7")
     node = show.world.node(giver)
-    owners = node.placement.ring.owners[node.rooms.homes.partition("room-7")]
+    owners = node.placement.ring.owners[node.rooms.homes.partition_of_room("room-7")]
     taker = next(owner for owner in owners if owner != giver)
     for name in show.world.hosts:
         if name not in (giver, taker):
@@ -86,7 +86,7 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
         show = shown(World(5, seed, WRITE_ALL))
         show.open("n1", "room-7")
         home = show.runner("room-7")
-        partition = show.world.node(home).rooms.homes.partition("room-7")
+        partition = show.world.node(home).rooms.homes.partition_of_room("room-7")
         other = next(n for n in show.world.hosts if n != home)
         show.world.kill(home)
         show.world.run(2)
@@ -178,13 +178,13 @@ def bring(show: Show, room: str, token: Token, player: str) -> None:
     node = show.world.node(show.runner(room))
     state = encode_quiz(
         with_answer(
-            Quiz(), token.actor, player, QuizQuestion(1, "", False, "?", ("a",), 0, 10), True
+            Quiz(), token.writer_id, player, QuizQuestion(1, "", False, "?", ("a",), 0, 10), True
         )
     )
     value = encode_checkpoint(Checkpoint("quiz", "checkpoint", token, b"{}", state))
     record = put(EMPTY, {}, "a9.1.1", value, CONTENT_TYPE, show.world.now)
     other = next(each for each in show.world.live() if each is not node)
-    write = ReplicaWrite(-7, node.rooms.homes.partition(room), room_key(room), record)
+    write = ReplicaWrite(-7, node.rooms.homes.partition_of_room(room), room_key(room), record)
     packet = Packet("masterless", other.name, other.epoch, 10**6, show.world.now, False, write)
     hosts = show.world.hosts
     show.world.give(hosts[node.name], Received(packet, hosts[other.name].address, 50))

@@ -22,7 +22,7 @@ from cluster.rooms.json_room import (
     JsonRoom,
     RoomContext,
     UnknownMessageError,
-    join,
+    merge_json,
 )
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
@@ -140,9 +140,9 @@ def test_merge_is_commutative_associative_and_idempotent(a: Any, b: Any, c: Any)
     def text(value: Any) -> bytes:
         return msgspec.json.encode(value, order="sorted")
 
-    assert text(join(a, b)) == text(join(b, a))
-    assert text(join(join(a, b), c)) == text(join(a, join(b, c)))
-    assert text(join(join(a, b), b)) == text(join(a, b))
+    assert text(merge_json(a, b)) == text(merge_json(b, a))
+    assert text(merge_json(merge_json(a, b), c)) == text(merge_json(a, merge_json(b, c)))
+    assert text(merge_json(merge_json(a, b), b)) == text(merge_json(a, b))
 
 
 class Titled(JsonRoom):

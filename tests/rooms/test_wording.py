@@ -61,7 +61,7 @@ def json_room_messages() -> Iterator[str]:
         raise TookTooLongError("TIME LIMIT")
 
     reports: list[str] = []
-    faulty = JsonBehaviour(Faulty(), report=reports.append)
+    faulty = JsonBehaviour(Faulty(), log_crash=reports.append)
     for message in (b'"event"', b'"inf"', b'"date"', b'"key"'):
         yield error_text(CrashError, faulty.handle_call, b"{}", message, MOMENT)
     faulty.merge(b"{}", b'{"a":1}')

@@ -118,7 +118,7 @@ async def test_input_caused_by_an_effect_is_queued(tmp_path: Path) -> None:
         return []
 
     async with running_driver(tmp_path, script) as driver:
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         assert len(driver.machine.inputs) == 3
         assert [f.seq for f in driver.log.read(0, 9)] == [1, 2]
 
@@ -141,7 +141,7 @@ async def test_timers_fire_in_order_once_and_never_early(tmp_path: Path) -> None
         ]
 
     async with running_driver(tmp_path, script) as driver:
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         await soon(lambda: len(fired) == 3)
         assert [name for name, _ in fired] == ["early", "moved", "late"]
         assert all(late >= 0 for _, late in fired)
@@ -161,7 +161,7 @@ async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) ->
         return [SetTimer(("pulse",), now + 1_000)] if isinstance(event, Persisted) else []
 
     async with running_driver(tmp_path, script) as driver:
-        driver.feed(Persisted(0))
+        driver.handle_inputs(Persisted(0))
         await soon(lambda: driver.machine.of(TimerFired))
         measured, fired = driver.machine.inputs[-2:]
         assert isinstance(measured, ProcessMeasured)
@@ -175,7 +175,7 @@ async def test_completed_persist_is_reported(tmp_path: Path) -> None:
         return [Persist(7, (PutMeta("m", b"x"),))] if isinstance(event, ProcessMeasured) else []
 
     async with running_driver(tmp_path, script) as driver:
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         await soon(
             lambda: driver.machine.of(Persisted) == [Persisted(7, "", driver._store.commit_count)]
         )
@@ -208,13 +208,13 @@ async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
     async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(SnapshotQuery()))
         await soon(lambda: driver.machine.of(Requested))
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         answer = await asking
         assert isinstance(answer, Refusal)
         assert answer.status == 503
         assert driver.halted.result() == Halt("done", failed=False)
         seen = len(driver.machine.inputs)
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         assert len(driver.machine.inputs) == seen
         assert await driver.request(SnapshotQuery()) == answer
 
@@ -240,7 +240,7 @@ async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
     async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(request_))
         await soon(lambda: driver.machine.of(Requested))
-        driver.feed(ProcessMeasured(0, 0))
+        driver.handle_inputs(ProcessMeasured(0, 0))
         assert outcome(await asking) == expected
         assert outcome(await driver.request(request_)) == "stopped"
 
@@ -254,8 +254,8 @@ async def test_defect_is_logged_once_and_halts_the_driver(
         return []
 
     async with running_driver(tmp_path, script) as driver:
-        driver.feed(ProcessMeasured(0, 0))
-        driver.feed(Persisted(1))
+        driver.handle_inputs(ProcessMeasured(0, 0))
+        driver.handle_inputs(Persisted(1))
         assert driver.halted.result().failed
         assert driver.machine.inputs == [ProcessMeasured(0, 0)]
         assert caplog.text.count("ZeroDivisionError: half done") == 1

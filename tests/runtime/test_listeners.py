@@ -35,9 +35,9 @@ async def numbers(listener: TopicListener) -> list[int]:
 
 async def test_every_subscriber_gets_the_messages_in_order() -> None:
     subscribers = Subscribers()
-    a, _ = subscribers.listeners.open("news")
-    b, count = subscribers.listeners.open("news")
-    other, _ = subscribers.listeners.open("else")
+    a, _ = subscribers.listeners.subscribe("news")
+    b, count = subscribers.listeners.subscribe("news")
+    other, _ = subscribers.listeners.subscribe("else")
     assert count == 2
     subscribers.publish(1, 2, 3)
     assert await numbers(a) == await numbers(b) == [1, 2, 3]
@@ -50,8 +50,8 @@ async def test_every_subscriber_gets_the_messages_in_order() -> None:
 
 async def test_addressed_message_reaches_only_its_subscriber() -> None:
     subscribers = Subscribers()
-    a, _ = subscribers.listeners.open("news")
-    b, _ = subscribers.listeners.open("news")
+    a, _ = subscribers.listeners.subscribe("news")
+    b, _ = subscribers.listeners.subscribe("news")
     subscribers.publish(5, to=2)
     subscribers.publish(6, to=3)  # Subscriber 3 has already disconnected.
     subscribers.publish(7)
@@ -60,8 +60,8 @@ async def test_addressed_message_reaches_only_its_subscriber() -> None:
 
 async def test_slow_subscriber_loses_the_oldest_messages_and_gets_their_count() -> None:
     subscribers = Subscribers(listener_queue_max=10, listener_patience_us=0)
-    slow, _ = subscribers.listeners.open("news")
-    quick, _ = subscribers.listeners.open("news")
+    slow, _ = subscribers.listeners.subscribe("news")
+    quick, _ = subscribers.listeners.subscribe("news")
     for number in range(1, 36):
         subscribers.publish(number)
         assert await quick.read() == (0, [item(number)])
@@ -75,7 +75,7 @@ async def test_slow_subscriber_loses_the_oldest_messages_and_gets_their_count() 
 
 async def test_active_subscriber_loses_nothing_in_a_catch_up_burst() -> None:
     subscribers = Subscribers(listener_queue_max=10, kept_max=600)
-    listener, _ = subscribers.listeners.open("news")
+    listener, _ = subscribers.listeners.subscribe("news")
     subscribers.publish(*range(300))
     found = await numbers(listener)
     subscribers.publish(*range(300, 600))
@@ -89,7 +89,7 @@ async def test_active_subscriber_loses_nothing_in_a_catch_up_burst() -> None:
 
 async def test_queue_is_bounded_in_bytes_and_keeps_the_newest_message() -> None:
     subscribers = Subscribers(listener_bytes_max=100, listener_patience_us=0)
-    slow, _ = subscribers.listeners.open("news")
+    slow, _ = subscribers.listeners.subscribe("news")
     for number in range(1, 6):
         subscribers.listeners.deliver(item(number, size=40), 0)
     subscribers.listeners.deliver(item(6, size=1_000), 0)
@@ -98,8 +98,8 @@ async def test_queue_is_bounded_in_bytes_and_keeps_the_newest_message() -> None:
 
 async def test_unsubscribe_notifies_the_node_and_does_not_affect_others() -> None:
     subscribers = Subscribers()
-    a, _ = subscribers.listeners.open("news")
-    b, _ = subscribers.listeners.open("news")
+    a, _ = subscribers.listeners.subscribe("news")
+    b, _ = subscribers.listeners.subscribe("news")
     a.close()
     a.close()
     subscribers.publish(1)
@@ -111,8 +111,8 @@ async def test_unsubscribe_notifies_the_node_and_does_not_affect_others() -> Non
 
 async def test_shutdown_ends_reads_after_the_queued_messages() -> None:
     subscribers = Subscribers()
-    listener, _ = subscribers.listeners.open("news")
-    idle, _ = subscribers.listeners.open("news")
+    listener, _ = subscribers.listeners.subscribe("news")
+    idle, _ = subscribers.listeners.subscribe("news")
     reading = asyncio.create_task(idle.read())
     await asyncio.sleep(0)
     subscribers.listeners.deliver(item(1), 1)

@@ -46,7 +46,7 @@ def test_warnings_go_to_stderr_and_all_lines_go_to_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "n1.log"
-    with node_log.node_log("n1", BoundedLogFile(str(path))):
+    with node_log.configure_logging("n1", BoundedLogFile(str(path))):
         LOG.info("n2 is alive")
         LOG.warning("the secret is wrong")
     assert capsys.readouterr().err == "masterless: n1: the secret is wrong\n"
@@ -66,7 +66,7 @@ async def test_file_descriptor_warning_is_rate_limited(
         raise OSError(errno.EMFILE, "Too many open files")
 
     path = tmp_path / "n1.log"
-    with node_log.node_log("n1", BoundedLogFile(str(path))):
+    with node_log.configure_logging("n1", BoundedLogFile(str(path))):
         LOG.info("n2 is alive")
         looking = asyncio.create_task(node_log.warn_on_fd_exhaustion())
         await soon(lambda: "alive" in path.read_text())
@@ -83,7 +83,7 @@ async def test_file_descriptor_warning_is_rate_limited(
 def test_control_characters_reach_neither_the_file_nor_standard_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with node_log.node_log("n1", BoundedLogFile(str(tmp_path / "log"))):
+    with node_log.configure_logging("n1", BoundedLogFile(str(tmp_path / "log"))):
         LOG.warning("%s", "a\x1b[2J\x9b\r\nb")
     for text in ((tmp_path / "log").read_text(), capsys.readouterr().err):
         assert text.endswith("a\\x1b[2J\\x9b\\x0d\n    b\n")

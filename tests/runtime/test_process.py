@@ -21,7 +21,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.__main__ import run_node
-from cluster.runtime.node_log import node_log
+from cluster.runtime.node_log import configure_logging
 from cluster.runtime.option_checks import warn_if_unauthenticated
 from cluster.runtime.options import NodeOptions
 from cluster.runtime.process import NodeFailure, run
@@ -235,7 +235,7 @@ def _is_running(pid: int) -> bool:
 def test_exposed_node_warns_once_about_missing_authentication(
     capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: list[str]
 ) -> None:
-    with node_log("n1", None):
+    with configure_logging("n1", None):
         warn_if_unauthenticated(replace(NodeOptions(name="n1", data="d", public=True), **options))
     stderr = capsys.readouterr().err
     assert sorted(re.findall(r"--[\w-]+|[\d.]+:\d+", stderr)) == sorted(says)

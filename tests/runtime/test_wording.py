@@ -23,7 +23,7 @@ from cluster.inputs import NamesChanged
 from cluster.runtime import node_log
 from cluster.runtime.network import addresses
 from cluster.runtime.network.faults import TransportFault, TransportFaults
-from cluster.runtime.network.names import advertised_names
+from cluster.runtime.network.names import build_advertised_addresses
 from cluster.runtime.network.receivers import NO_SECRET_HERE
 from cluster.runtime.option_checks import warn_if_unauthenticated
 from cluster.runtime.options import NodeOptions
@@ -56,7 +56,7 @@ def test_start_up_messages(
         run_node(replace(public, gossip="192.0.2.1:0"))
     finally:
         gc.enable()
-    with node_log.node_log("n1", None):
+    with node_log.configure_logging("n1", None):
         warn_if_unauthenticated(public)
         warn_if_unauthenticated(replace(public, window="192.0.2.1:2"))
     messages = capsys.readouterr().err.splitlines()
@@ -64,10 +64,10 @@ def test_start_up_messages(
         taken = addresses.bound_address(other)
         text = error_text(addresses.BindError, addresses.bind_listener, taken)
     everywhere, loopback = Address("0.0.0.0:7400"), Address("127.0.1.1:7400")
-    names = advertised_names(everywhere, everywhere, "n2:7400", "", ())
+    names = build_advertised_addresses(everywhere, everywhere, "n2:7400", "", ())
     messages += [
         text.replace(taken, "ADDRESS"),
-        names.describe_unreachable(NamesChanged((), loopback, loopback)),
+        names.unroutable_address_error(NamesChanged((), loopback, loopback)),
     ]
     assert_wording(GOLDEN / "start_up.txt", messages, tmp_path)
 
@@ -85,7 +85,7 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     moved = path.rename(path.with_name("moved"))
     yield store.health.missing_file_error()
     moved.rename(path)
-    store.mark_stale()
+    store.mark_as_outdated_copy()
     store.close()
     yield rejection()
     (path / "older-copy").unlink()
@@ -112,10 +112,10 @@ def secret_messages(path: Path) -> Iterator[str]:
     sender, receiver = seals
     place = ("", 0)
     sealed = sender.encrypt(b"packet", place)
-    yield error_text(SealError, receiver.open, b"unencrypted", place)
-    yield error_text(SealError, receiver.open, sealed, place)
-    yield error_text(SealError, sender.open, sealed + b"!", place)
-    yield error_text(SealError, sender.open, sealed, place)
+    yield error_text(SealError, receiver.decrypt, b"unencrypted", place)
+    yield error_text(SealError, receiver.decrypt, sealed, place)
+    yield error_text(SealError, sender.decrypt, sealed + b"!", place)
+    yield error_text(SealError, sender.decrypt, sealed, place)
     yield NO_SECRET_HERE
 
 
@@ -128,7 +128,7 @@ async def test_transport_messages(tmp_path: Path) -> None:
         writer.write(encode_frame(ping(NodeId("n9"), 1, cluster="other")))
         await reader.read()
         writer.close()
-    messages = [*faults.in_force(), *node.details, *secret_messages(tmp_path / "secret")]
+    messages = [*faults.describe_active(), *node.details, *secret_messages(tmp_path / "secret")]
     assert_wording(GOLDEN / "transport.txt", messages, tmp_path)
 
 

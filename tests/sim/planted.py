@@ -14,7 +14,7 @@ import pytest
 from cluster.api import routes_kv
 from cluster.membership.membership import Membership
 from cluster.membership.suspicion import Suspicions
-from cluster.outbox import OnDisk, Outbox
+from cluster.outbox import OnPersisted, Outbox
 from cluster.store import replica
 from cluster.store.hints import Hints
 from cluster.store.operations import Operation, WriteRequest
@@ -28,7 +28,7 @@ def acknowledge_before_fsync() -> Generator[None]:
     """Make a replica acknowledge a write before it is durable."""
     honest = Outbox.persist
 
-    def hasty(self: Outbox, writes: Any, then: OnDisk | None = None) -> None:
+    def hasty(self: Outbox, writes: Any, then: OnPersisted | None = None) -> None:
         honest(self, writes)
         if then is not None:
             then("")
@@ -41,14 +41,14 @@ def acknowledge_before_fsync() -> Generator[None]:
 @contextmanager
 def new_owner_readable_at_once() -> Generator[None]:
     """Make a new owner serve reads before it has merged the data of the former owners."""
-    honest = Transfers.refresh
+    honest = Transfers.reconcile_with_ring
 
     def hasty(self: Transfers, **how: Any) -> None:
         honest(self, **how)
         self.receiving.clear()
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Transfers, "refresh", hasty)
+        patch.setattr(Transfers, "reconcile_with_ring", hasty)
         yield
 
 
@@ -62,7 +62,7 @@ def dead_accepted_from_push_pull() -> Generator[None]:
     def credulous(self: Membership, claim: Any, via: Any, teller: Any) -> None:
         dead = via == "pushpull" and claim.state is MemberState.DEAD and claim.name != self.me
         if dead and supersedes(claim, self.claims.get(claim.name)):
-            getattr(self, "_apply")(claim, via, teller)  # noqa: B009
+            getattr(self, "_apply_update")(claim, via, teller)  # noqa: B009
         else:
             honest(self, claim, via, teller)
 
@@ -79,7 +79,7 @@ def version_actor_reused_after_a_wipe() -> Generator[None]:
         return f"{node}.0.0"
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(replica, "actor_for_write", forgetful)
+        patch.setattr(replica, "actor_id_for_write", forgetful)
         yield
 
 

@@ -13,7 +13,7 @@ import time
 from itertools import product
 
 from cluster.config import SECOND
-from cluster.sim.options import NAMES, draw_options
+from cluster.sim.options import NAMES, options_from_seed
 from cluster.sim.trial import run_trial
 
 ARCHITECTURES = ("masterless", "majority")
@@ -32,12 +32,12 @@ def main() -> int:
     failures = 0
     for seed, faults, architecture in runs:
         began = time.process_time()
-        options = draw_options(
+        options = options_from_seed(
             seed,
             faults,
             args.seconds * SECOND,
             rooms=args.rooms,
-            majority=architecture == "majority",
+            use_majority=architecture == "majority",
         )
         broken = run_trial(options).broken
         failures += broken is not None

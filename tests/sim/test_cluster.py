@@ -13,7 +13,7 @@ from cluster.sim.simulator import Host, World
 def _cluster(world: World, size: int = 3) -> SimulatedCluster:
     cluster = SimulatedCluster(world)
     cluster.start_initial_nodes(size)
-    cluster.wait(cluster.settled, 30 * SECOND, "the nodes agree")
+    cluster.wait(cluster.has_converged, 30 * SECOND, "the nodes agree")
     return cluster
 
 
@@ -21,7 +21,8 @@ def test_written_values_are_readable_and_equal_on_all_owners() -> None:
     cluster = _cluster(World(1, DEMO))
     keys = [b"k%d" % number for number in range(100)]
     assert all(
-        answer.written for answer in cluster.send_requests(("n1", PutRequest(k, k)) for k in keys)
+        answer.is_write_ack
+        for answer in cluster.send_requests(("n1", PutRequest(k, k)) for k in keys)
     )
     cluster.run(SECOND)
     assert cluster.divergent_keys(keys) == []
@@ -32,11 +33,11 @@ def test_written_values_are_readable_and_equal_on_all_owners() -> None:
 def test_cluster_does_not_agree_until_a_killed_node_restarts() -> None:
     cluster = _cluster(World(1, DEMO))
     cluster.world.kill("n3")
-    assert not cluster.agreed()
+    assert not cluster.views_agree()
     with pytest.raises(NotReachedError, match=r" 2 s: n3 is back"):
-        cluster.wait(cluster.agreed, 2 * SECOND, "n3 is back")
+        cluster.wait(cluster.views_agree, 2 * SECOND, "n3 is back")
     cluster.world.start("n3", ("n1",))
-    cluster.wait(cluster.settled, 30 * SECOND, "n3 is back")
+    cluster.wait(cluster.has_converged, 30 * SECOND, "n3 is back")
     assert cluster.hints_delivered()
 
 

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.options import FaultsName, draw_options
+from cluster.sim.options import FaultProfile, options_from_seed
 from cluster.sim.trial import run_trial
 from tests.sim import planted
 
@@ -36,17 +36,17 @@ Plant = Callable[[], AbstractContextManager[None]]
     ],
 )
 def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
-    plant: Plant, faults: FaultsName, invariant: str, known: int
+    plant: Plant, faults: FaultProfile, invariant: str, known: int
 ) -> None:
     """Try the seed `known` first, because it has exposed the bug before, and then try
     other seeds.
     """
     for seed in (known, *range(1, SEEDS_MAX + 1)):
         with plant():
-            sick = run_trial(draw_options(seed, faults, LASTING_US))
+            sick = run_trial(options_from_seed(seed, faults, LASTING_US))
         if sick.broken is not None:
             assert sick.broken.check == invariant, f"seed {seed}: {sick.broken.message}"
-            well = run_trial(draw_options(seed, faults, LASTING_US))
+            well = run_trial(options_from_seed(seed, faults, LASTING_US))
             assert well.broken is None, f"seed {seed}: {well.broken}"
             return
     pytest.fail(f"not found within {SEEDS_MAX} seeds of {faults}")
@@ -54,7 +54,7 @@ def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
 
 @pytest.mark.slow
 def test_write_that_a_majority_cluster_applies_twice_is_detected() -> None:
-    options = draw_options(2, "pauses", 30 * SECOND, majority=True)
+    options = options_from_seed(2, "pauses", 30 * SECOND, use_majority=True)
     with planted.write_identifiers_ignored():
         broken = run_trial(options).broken
     assert broken is not None

@@ -10,7 +10,7 @@ from cluster.effects import Persist, PutRecord, Response
 from cluster.inputs import DrainCommand
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.outbox import Outbox
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import World
 from cluster.sim.trial import run_trial
 from cluster.store.progress import PartitionTransfer, SourceSelector
@@ -78,10 +78,10 @@ def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> Non
     world.start("n5", ("n1",))
     world.run(world.now + SECOND // 10)
     world.leave("n4")
-    assert world.until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
+    assert world.run_until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
     world.run(world.now + SECOND)
     world.start("n4", ("n1",))
-    assert world.until(lambda: agreed(world), 10 * SECOND)
+    assert world.run_until(lambda: agreed(world), 10 * SECOND)
 
 
 def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
@@ -106,7 +106,7 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
     # hint for a node that has already left.
     world = formed(5, 1)
     world.leave("n4")
-    assert world.until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
+    assert world.run_until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
     world.run(world.now + SECOND)
     host = world.hosts[N1]
     node = host.node
@@ -116,8 +116,8 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
     record = Record(put(EMPTY, {}, "n4.1.1", b"v", "", 0))
     note = node.hints.add(NodeId("n4"), partition, b"late")
     assert note is not None
-    host.disk.persist(Persist(999, (PutRecord(partition, b"late", record), note)))
-    host.disk.begin_commit()
+    host.disk.enqueue_and_check_idle(Persist(999, (PutRecord(partition, b"late", record), note)))
+    host.disk.try_begin_commit()
     host.disk.finish_commit()
     world.run(world.now + 10 * SECOND)
     assert node.hints.counts_by_target() == ()
@@ -138,11 +138,11 @@ def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
     assert choice.is_complete(transfer)
     assert choice.next_source(transfer) is None
     world.ask("n4", DrainCommand(on=True), lambda _answer: None)
-    assert world.until(lambda: "n4" not in node.placement.ring.members, 10 * SECOND)
+    assert world.run_until(lambda: "n4" not in node.placement.ring.members, 10 * SECOND)
     assert not choice.is_complete(transfer)
     assert choice.next_source(transfer) == "n4"
     world.ask("n4", DrainCommand(on=False), lambda _answer: None)
-    assert world.until(lambda: "n4" in node.placement.ring.members, 10 * SECOND)
+    assert world.run_until(lambda: "n4" in node.placement.ring.members, 10 * SECOND)
     assert choice.is_complete(transfer)
 
 
@@ -172,7 +172,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
         world.ask("n2", GetRequest(key), lambda answer, key=key: answers.update({key: answer}))
     for owner in owners:
         world.network.set_link_delay(NodeId(owner), N2, 0)
-    assert world.until(lambda: len(answers) == len(away), 5 * SECOND)
+    assert world.run_until(lambda: len(answers) == len(away), 5 * SECOND)
     for key, answer in answers.items():
         if isinstance(answer, ReadResponse):
             assert [sibling.value for sibling in answer.versions.siblings] == [key]
@@ -181,7 +181,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
 @pytest.mark.slow
 def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
     # A partition drops the leave message, so the node is declared dead and never returns.
-    result = run_trial(draw_options(342, "hell", 60 * SECOND))
+    result = run_trial(options_from_seed(342, "hell", 60 * SECOND))
     assert result.broken is None, result.broken
 
 
@@ -190,17 +190,17 @@ def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
 def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
     # Two replicas have the write. One doesn't respond, and the other returns just before the read
     # completes.
-    result = run_trial(draw_options(seed, "hangs", 30 * SECOND))
+    result = run_trial(options_from_seed(seed, "hangs", 30 * SECOND))
     assert result.broken is None, result.broken.message
 
 
 def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
     # From `sim --faults lost --seed 22`: the node dies right after its first start, on an empty
     # disk, and accepts messages only from the cluster of its seeds.
-    result = run_trial(draw_options(22, "lost", 12 * SECOND, rooms=0))
+    result = run_trial(options_from_seed(22, "lost", 12 * SECOND, rooms=0))
     assert result.broken is None, result.broken.message
 
 
 @pytest.mark.slow
 def test_final_reads_advance_the_time_when_a_node_rejects_them_at_once() -> None:
-    assert run_trial(draw_options(390, "hell", 30 * SECOND, majority=True)).broken is None
+    assert run_trial(options_from_seed(390, "hell", 30 * SECOND, use_majority=True)).broken is None

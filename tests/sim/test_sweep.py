@@ -11,7 +11,7 @@ import os
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.trial import Sweep, TrialOrder
+from cluster.sim.trial import SeedSweep, TrialSpec
 
 SEEDS = "1..16"
 
@@ -20,9 +20,9 @@ SEEDS = "1..16"
 @pytest.mark.timeout(4 * 3_600)
 def test_hell_schedule_violates_no_invariant_on_many_seeds() -> None:
     first, last = os.environ.get("MASTERLESS_SEEDS", SEEDS).split("..")
-    orders = [TrialOrder(seed, "hell", 60 * SECOND) for seed in range(int(first), int(last) + 1)]
+    orders = [TrialSpec(seed, "hell", 60 * SECOND) for seed in range(int(first), int(last) + 1)]
     failures: list[str] = []
-    with Sweep(os.cpu_count() or 1, twice=True) as crew:
+    with SeedSweep(os.cpu_count() or 1, check_determinism=True) as crew:
         for order, answer, differ in crew.run_all(orders):
             if answer.result.broken is not None:
                 failures.append(f"seed {order.seed}: {answer.result.broken.message}")

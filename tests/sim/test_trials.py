@@ -10,7 +10,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts import Fact, RoomStarted
 from cluster.sim.invariants.rooms import room_processes
-from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultsName, draw_options
+from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultProfile, options_from_seed
 from cluster.sim.schedules import REPORTED_FAILURES, generate_faults
 from cluster.sim.trial import Trial
 
@@ -21,9 +21,9 @@ ROOMS = 12
 @pytest.mark.slow
 @pytest.mark.parametrize("faults", [name for name in NAMES if name != "voters"])
 @pytest.mark.parametrize("seed", range(1, 9))
-def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
+def test_no_invariant_breaks(faults: FaultProfile, seed: int) -> None:
     rooms = ROOMS * (seed % 2)
-    trial = Trial(draw_options(seed, faults, LASTING_US, rooms=rooms))
+    trial = Trial(options_from_seed(seed, faults, LASTING_US, rooms=rooms))
     result = trial.run()
     broken = result.broken and f"{result.broken.check}: {result.broken.message}"
     assert not broken, "\n".join([*result.options.format_lines(), broken])
@@ -38,10 +38,10 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
 
 
 def test_rooms_are_drawn_independently_of_other_options() -> None:
-    drawn = [draw_options(seed, "calm", LASTING_US) for seed in range(1, 41)]
+    drawn = [options_from_seed(seed, "calm", LASTING_US) for seed in range(1, 41)]
     assert {bool(options.rooms.count) for options in drawn} == {True, False}
     for options in drawn:
-        without = draw_options(options.seed, "calm", LASTING_US, rooms=0)
+        without = options_from_seed(options.seed, "calm", LASTING_US, rooms=0)
         assert (without.clients, without.conditions) == (options.clients, options.conditions)
         assert not without.rooms.count
 
@@ -49,7 +49,7 @@ def test_rooms_are_drawn_independently_of_other_options() -> None:
 def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
     assert set(REPORTED_FAILURES) == set(REPORTED_FAILURE_NODES)
     plans = {
-        name: generate_faults(draw_options(1, name, 40 * SECOND)) for name in REPORTED_FAILURES
+        name: generate_faults(options_from_seed(1, name, 40 * SECOND)) for name in REPORTED_FAILURES
     }
     assert all(plans.values())
     assert len({str(found) for found in plans.values()}) == len(plans)
@@ -62,7 +62,7 @@ def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
 def test_long_partition_runs_the_same_rooms_on_both_sides() -> None:
     # Check that the partition really creates duplicate room processes. If it didn't, the other
     # tests could pass without ever merging two processes.
-    trial = Trial(draw_options(3, "twins", 25 * SECOND, rooms=ROOMS))
+    trial = Trial(options_from_seed(3, "twins", 25 * SECOND, rooms=ROOMS))
     twins: set[str] = set()
 
     def on_fact(fact: Fact) -> None:

@@ -12,17 +12,17 @@ from cluster.config import SECOND
 from cluster.masters.election import Election, Quorum
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.founders import FoundingVoters
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import generate_faults
-from cluster.sim.trial import Result, run_trial
+from cluster.sim.trial import TrialResult, run_trial
 from cluster.sim.voter_schedule import SCENARIOS
 
 LASTING_US = 8 * SECOND
 TRIES_MAX = 10
 
 
-def run_seed(seed: int) -> Result:
-    return run_trial(draw_options(seed, "voters", LASTING_US))
+def run_seed(seed: int) -> TrialResult:
+    return run_trial(options_from_seed(seed, "voters", LASTING_US))
 
 
 @pytest.mark.parametrize("seed", [*range(1, 11), 34])
@@ -37,20 +37,20 @@ def test_no_invariant_is_violated(seed: int) -> None:
 def test_schedule_has_every_voter_fault_and_destroys_only_one_disk() -> None:
     kinds: set[str] = set()
     for seed in range(20):
-        episodes = generate_faults(draw_options(seed, "voters", 60 * SECOND))
+        episodes = generate_faults(options_from_seed(seed, "voters", 60 * SECOND))
         kinds |= {episode.kind for episode in episodes}
         assert len({e.subject for e in episodes if e.kind in ("wipe", "restore", "rollback")}) <= 1
     assert kinds >= {"late start", "restore", "rollback", "misconfigure"}
 
 
 def let_any_majority_found(patch: pytest.MonkeyPatch) -> None:
-    find_quorum = Election._find_quorum
+    find_quorum = Election._satisfied_quorum_rule
 
     def find_any_majority(self: Election) -> Quorum | None:
         self.first_founders = frozenset()
         return find_quorum(self) if len(self._granted_votes()) >= self.needed else None
 
-    patch.setattr(Election, "_find_quorum", find_any_majority)
+    patch.setattr(Election, "_satisfied_quorum_rule", find_any_majority)
 
 
 def ignore_restored_flag(patch: pytest.MonkeyPatch) -> None:
@@ -72,9 +72,9 @@ def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:
 
 
 def ignore_founders(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(FoundingVoters, "verify_disk", lambda *_: True)
-    patch.setattr(FoundingVoters, "has_other_voters", lambda *_: False)
-    patch.setattr(FoundingVoters, "accept_checksum", lambda *_: True)
+    patch.setattr(FoundingVoters, "verify_saved_voters", lambda *_: True)
+    patch.setattr(FoundingVoters, "differs_from_peer", lambda *_: False)
+    patch.setattr(FoundingVoters, "verify_peer_checksum", lambda *_: True)
 
 
 @pytest.mark.parametrize(

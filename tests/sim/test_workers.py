@@ -91,7 +91,7 @@ def test_worker_death_raises_an_error() -> None:
 @pytest.mark.slow
 def test_a_pool_answers_every_request_of_every_queue() -> None:
     with WorkerPool[int, int](f"{HERE}:Total", int, [{}, {}]) as pool:
-        found = sorted(pool.play([1, 2], [3, 4]))
+        found = sorted(pool.run_all([1, 2], [3, 4]))
     assert [request for request, _ in found] == [1, 2, 3, 4]
     assert dict(found)[2] == 3, "one worker played the first queue"
 

@@ -30,7 +30,7 @@ def formed(size: int, seed: int, conditions: LinkConditions | None = None) -> Wo
     world = World(seed, DEMO, conditions or LinkConditions())
     for index in range(1, size + 1):
         world.start(f"n{index}", ("n1",) if index > 1 else ())
-    assert world.until(lambda: agreed(world), 20 * SECOND), f"seed {seed}: never one view"
+    assert world.run_until(lambda: agreed(world), 20 * SECOND), f"seed {seed}: never one view"
     return world
 
 
@@ -47,7 +47,7 @@ def agreed(world: World) -> bool:
 def asked(world: World, name: str, request: PutRequest | GetRequest) -> Response:
     answers: list[Response] = []
     world.ask(name, request, answers.append)
-    assert world.until(lambda: bool(answers), 5 * SECOND), f"no answer from {name}"
+    assert world.run_until(lambda: bool(answers), 5 * SECOND), f"no answer from {name}"
     return answers[0]
 
 
@@ -65,7 +65,7 @@ def a_stormy_minute(seed: int) -> str:
     world.after(6 * SECOND, lambda: world.resume("n3"))
     world.after(9 * SECOND, lambda: world.start("n2", ("n1",)))
     world.run(world.now + 30 * SECOND)
-    return f"{world.digest()} {world.delivered}"
+    return f"{world.state_digest()} {world.delivered}"
 
 
 @pytest.mark.slow
@@ -92,7 +92,7 @@ def test_acknowledged_write_survives_a_crash() -> None:
         world.kill(name)
     for name in ("n1", "n2", "n3"):
         world.start(name, ("n1",))
-    assert world.until(lambda: agreed(world), 10 * SECOND)
+    assert world.run_until(lambda: agreed(world), 10 * SECOND)
     answer = asked(world, "n2", GetRequest(b"k"))
     assert isinstance(answer, ReadResponse)
     assert [s.value for s in answer.versions.siblings] == [b"v"]
@@ -106,7 +106,7 @@ def test_killed_node_is_declared_dead_but_a_two_second_pause_is_tolerated() -> N
     world.run(world.now + 3 * SECOND)
     assert sees_everywhere(world, N2, MemberState.ALIVE)
     world.kill("n3")
-    assert world.until(lambda: sees_everywhere(world, N3, MemberState.DEAD), 1_500 * MS)
+    assert world.run_until(lambda: sees_everywhere(world, N3, MemberState.DEAD), 1_500 * MS)
 
 
 def sees_everywhere(world: World, subject: NodeId, state: MemberState) -> bool:
@@ -128,10 +128,10 @@ def test_a_slow_clock_fires_its_timers_late_and_never_early() -> None:
     world = World(4, DEMO)
     world.start("n1")
     host = world.host("n1")
-    host.clock.drift(world.now, -100_000)
-    before, started = host.clock.local(world.now), world.now
+    host.clock.set_drift(world.now, -100_000)
+    before, started = host.clock.to_local_us(world.now), world.now
     world.run(world.now + 10 * SECOND)
-    assert host.clock.local(world.now) - before == 9 * SECOND
+    assert host.clock.to_local_us(world.now) - before == 9 * SECOND
     assert world.now - started == 10 * SECOND
 
 
@@ -142,9 +142,9 @@ def record(value: bytes) -> Record:
 def test_crash_loses_uncommitted_writes() -> None:
     disk = Disk()
     disk.open()
-    assert disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin_commit()
-    assert not disk.persist(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
+    assert disk.enqueue_and_check_idle(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
+    disk.try_begin_commit()
+    assert not disk.enqueue_and_check_idle(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
     assert disk.load(0, b"b") is not None
     disk.crash(committed=True)
     disk.open()
@@ -166,15 +166,15 @@ def test_vanished_machine_is_detected_later_than_a_crashed_process(silent: bool)
         world.ask("n1", PutRequest(b"k%d" % number, b"v"), lambda _answer: None)
     world.run(world.now + 2 * SECOND)
     assert dead() is not silent
-    assert world.until(dead, 4 * SECOND)
+    assert world.run_until(dead, 4 * SECOND)
 
 
 def test_full_disk_rejects_and_rolls_back_all_pending_writes() -> None:
     disk = Disk()
     disk.open()
-    disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin_commit()
-    disk.persist(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
+    disk.enqueue_and_check_idle(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
+    disk.try_begin_commit()
+    disk.enqueue_and_check_idle(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
     disk.full = True
     assert disk.finish_commit() == (0, [1, 2])
     assert disk.load(0, b"a") is None
@@ -184,16 +184,16 @@ def test_full_disk_rejects_and_rolls_back_all_pending_writes() -> None:
 def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
     disk = Disk()
     disk.open()
-    disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin_commit()
+    disk.enqueue_and_check_idle(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
+    disk.try_begin_commit()
     disk.finish_commit()
     disk.open()
-    assert disk.corrupt_record(0, b"a")
+    assert disk.try_corrupt_record(0, b"a")
     assert disk.load(0, b"a") is None
     assert disk.scan(0, b"", 1_000) == []
-    disk.persist(Persist(2, (PutRecord(0, b"a", record(b"2")),)))
+    disk.enqueue_and_check_idle(Persist(2, (PutRecord(0, b"a", record(b"2")),)))
     assert disk.load(0, b"a") is not None
-    disk.begin_commit()
+    disk.try_begin_commit()
     disk.finish_commit()
     assert disk.corrupt_keys() == []
 

@@ -70,8 +70,8 @@ def equal(world: World, keys: int) -> bool:
 
 def clean(world: World) -> bool:
     """Return whether every node has found that its Merkle trees match those of its peers."""
-    likenesses = [like for node in world.live() for like in node.antientropy.comparisons()]
-    return bool(likenesses) and all(like.clean and not like.moving for like in likenesses)
+    likenesses = [like for node in world.live() for like in node.antientropy.latest_comparisons()]
+    return bool(likenesses) and all(like.is_in_sync and not like.moving for like in likenesses)
 
 
 def bodies(world: World, since: int) -> list[object]:
@@ -125,11 +125,11 @@ def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
     assert len(rebuilt) >= 5
     assert all(r.corrected_leaves == 0 for r in rebuilt)
     tree = world.node("n1").trees
-    roots = [tree.root(p) for p in range(64)]
+    roots = [tree.root_hash(p) for p in range(64)]
     world.kill("n1")
     world.start("n1")
     world.run(1)
-    assert [world.node("n1").trees.root(p) for p in range(64)] == roots
+    assert [world.node("n1").trees.root_hash(p) for p in range(64)] == roots
     assert any(roots)
 
 
@@ -253,7 +253,7 @@ def test_unresponsive_peer_does_not_block_comparisons_with_other_peers(
     world.pause("n5")
     since = world.now
     world.run(3 * PERIOD)
-    fresh = [like for like in world.node("n1").antientropy.comparisons() if like.at > since]
+    fresh = [like for like in world.node("n1").antientropy.latest_comparisons() if like.at > since]
     assert {like.peer for like in fresh} == {"n2", "n3", "n4"}
 
 
@@ -275,12 +275,12 @@ def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
     node.transfers.receiving.add(partition)
     world.run(2 * PERIOD)
     peers = [o for o in node.placement.ring.owners[partition] if o != "n3"]
-    for like in node.antientropy.comparisons():
+    for like in node.antientropy.latest_comparisons():
         assert like.unready == (1 if like.peer in peers else 0)
-        assert like.clean == (like.peer not in peers)
+        assert like.is_in_sync == (like.peer not in peers)
     for peer in peers:
-        like = next(x for x in world.node(peer).antientropy.comparisons() if x.peer == "n3")
-        assert not like.clean
+        like = next(x for x in world.node(peer).antientropy.latest_comparisons() if x.peer == "n3")
+        assert not like.is_in_sync
 
 
 def compare_under_another_ring(world: World) -> TreeLeaves:
@@ -298,7 +298,7 @@ def test_comparison_under_a_different_ring_is_rejected(world: World) -> None:
     answer = compare_under_another_ring(world)
     assert "n1" in answer.refused
     assert answer == TreeLeaves(5, answer.refused)
-    assert world.node("n1").antientropy.comparisons()
+    assert world.node("n1").antientropy.latest_comparisons()
 
 
 def compare_a_leaf_out_of_range(world: World) -> LeafRecords:

@@ -29,11 +29,11 @@ def populated_cluster(facts: list[Fact]) -> World:
     world.watchers.append(facts.append)
     for index in range(1, 6):
         world.start(f"n{index}", ("n1",) if index > 1 else ())
-    assert world.until(lambda: agreed(world), 20 * SECOND)
+    assert world.run_until(lambda: agreed(world), 20 * SECOND)
     answers: list[Response | None] = []
     for i in range(KEYS):
         world.ask("n1", PutRequest(b"key%d" % i, b"%d" % i), answers.append)
-    assert world.until(lambda: len(answers) == KEYS, 5 * SECOND)
+    assert world.run_until(lambda: len(answers) == KEYS, 5 * SECOND)
     world.run(world.now + SECOND)
     return world
 
@@ -44,9 +44,9 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
     disk = world.host("n2").disk
     spoiled = disk.record_keys()[:10]
     for place in spoiled:
-        assert disk.corrupt_record(*place)
+        assert disk.try_corrupt_record(*place)
     period = DEMO.repair.rebuild_period_us + 2 * DEMO.repair.exchange_period_us
-    assert world.until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
+    assert world.run_until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
     reported = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
     assert sum(t.count for t in reported) == 10
     assert {t.partition for t in reported} == {partition for partition, _ in spoiled}
@@ -68,13 +68,13 @@ def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> N
         if "n2" in node.placement.ring.owners[partition_of(key, 64)]
     )
     disk = world.host("n2").disk
-    assert disk.corrupt_record(partition_of(key, 64), key)
+    assert disk.try_corrupt_record(partition_of(key, 64), key)
     answers: list[Response | None] = []
     world.ask("n2", GetRequest(key), answers.append)
-    assert world.until(lambda: bool(answers), 2 * SECOND)
+    assert world.run_until(lambda: bool(answers), 2 * SECOND)
     assert isinstance(answers[0], ReadResponse)
     assert {s.value for s in answers[0].versions.siblings} == {key[3:]}
-    assert world.until(lambda: not disk.corrupt_keys(), 2 * DEMO.repair.exchange_period_us)
+    assert world.run_until(lambda: not disk.corrupt_keys(), 2 * DEMO.repair.exchange_period_us)
 
 
 def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> None:

@@ -165,7 +165,7 @@ def test_drained_node_coordinates_requests_without_owning_partitions(world: Worl
     world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")
     node = world.node("n3")
     assert node.placement.owned_partitions() == ()
-    assert all(n.members.alive(NodeId("n3")) for n in world.live() if n.name != "n3")
+    assert all(n.members.is_alive(NodeId("n3")) for n in world.live() if n.name != "n3")
     put(world, "n3", b"through n3", b"v")
     assert read(world, "n3", b"through n3") == {b"v"}
     row = node.drain.progress()

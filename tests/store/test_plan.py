@@ -30,13 +30,13 @@ def test_join_plan_moves_exactly_the_replicas_that_the_new_ring_requires() -> No
     assert all(m.sources == before[m.partition] and m.keys == 10 for m in found.moves)
     newcomer = next(s for s in found.shares if s.node == N9)
     assert (newcomer.before, newcomer.gives) == (0, 0)
-    assert newcomer.gains == newcomer.after == after.load()[N9]
+    assert newcomer.gains == newcomer.after == after.replica_counts()[N9]
     assert newcomer.keys == 10 * newcomer.gains
     assert found.digest_after == after.digest
 
 
 def test_drain_plan_moves_the_replicas_of_the_node_and_few_others() -> None:
-    held = ring_of(FIVE).load()[N3]
+    held = ring_of(FIVE).replica_counts()[N3]
     found = plan_ring_change(ring_of(FIVE), (), (N3,), 3, SLACK, KEYS)
     assert held <= len(found.moves) <= 1.2 * held
     share = next(s for s in found.shares if s.node == N3)

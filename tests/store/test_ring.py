@@ -27,7 +27,7 @@ def test_load_and_movement_are_bounded_for_up_to_twenty_nodes() -> None:
     for size in range(3, 21):
         ring = build_ring(tuple(NodeId(f"n{i}") for i in range(1, size + 1)), 1024, 3, SLACK)
         mean = 1024 * 3 / size
-        assert max(ring.load().values()) / mean <= 1.10
+        assert max(ring.replica_counts().values()) / mean <= 1.10
         if before is not None:
             assert moved(before.owners, ring.owners) <= 1.20 * mean
         before = ring
@@ -40,13 +40,13 @@ def test_any_member_set_is_balanced_and_one_departure_moves_little(
 ) -> None:
     ring = build_ring(tuple(members), 1024, 3, SLACK)
     mean = 1024 * min(3, len(members)) / len(members)
-    assert max(ring.load().values()) / mean <= 1.10
+    assert max(ring.replica_counts().values()) / mean <= 1.10
     if len(members) > 3:
         gone = members[len(members) // 2]
         rest = tuple(m for m in members if m != gone)
         after = build_ring(rest, 1024, 3, SLACK)
         # Only the departed node's replicas move, plus a few because of the load cap.
-        assert moved(ring.owners, after.owners) <= 1.20 * max(ring.load()[gone], mean)
+        assert moved(ring.owners, after.owners) <= 1.20 * max(ring.replica_counts()[gone], mean)
 
 
 @given(names)
@@ -103,11 +103,11 @@ def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> 
             members.remove(rng.choice(members))
         after = build_ring(tuple(rng.sample(members, len(members))), 1024, 3, SLACK)
         mean = 1024 * 3 / len(members)
-        assert max(after.load().values()) / mean <= 1.10
+        assert max(after.replica_counts().values()) / mean <= 1.10
         # Ideally, a join moves the mean number of replicas per node, and a leave moves only the
         # replicas of the node that left.
         (changed,) = set(ring.members) ^ set(after.members)
-        best = mean if grow else ring.load()[changed]
+        best = mean if grow else ring.replica_counts()[changed]
         share.append(moved(ring.owners, after.owners) / best)
         assert seen.setdefault(frozenset(members), after).owners == after.owners
         ring = after

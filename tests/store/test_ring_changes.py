@@ -116,13 +116,13 @@ def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> N
     source = world.node("n1").transfers.source
     old, between = ring_of("n1", "n2", "n3", "n4"), ring_of("n2", "n3", "n4", "n5")
     after = ring_of("n2", "n4", "n5", "n6", "n7")
-    source.ring_changed(old, between)
+    source.on_ring_changed(old, between)
     mine = [p for p, owners in enumerate(old.owners) if "n1" in owners]
     assert mine
     for p in mine:
         assert all(source.is_complete_for(p, saved_states) for saved_states in between.owners[p])
         assert not source.is_complete_for(p, NodeId("n6"))
-    source.ring_changed(between, after)
+    source.on_ring_changed(between, after)
     late = [(p, o) for p in mine for o in after.owners[p] if o not in between.owners[p]]
     still = [(p, o) for p in mine for o in after.owners[p] if o in between.owners[p]]
     assert late

@@ -152,7 +152,7 @@ def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
     """A failed disk write is rolled back locally, but the peers already have its version identifier
     (dot). Reusing that dot would lose an update.
 
-    Without `Replica.retire_version_actors`, the counter reads 2 or 3, depending on the replica.
+    Without `Replica.retire_writer_ids`, the counter reads 2 or 3, depending on the replica.
     """
     key = b"score"
     owner = world.owners(key)[0]

@@ -14,7 +14,7 @@ from cluster.store.ring import PlanError, build_ring, plan_ring_change
 from cluster.store.transfer import CANCELLED
 from cluster.values.crdt import CounterAdd, MapUpdate, RegisterSet, SetAdd, Update
 from cluster.values.members import MemberState, NodeId
-from cluster.values.typed_records import UpdateRejection, update_versions
+from cluster.values.typed_records import UpdateRejection, apply_crdt_update
 from cluster.values.versions import EMPTY, Versions, merge
 from tests.world import World
 
@@ -24,7 +24,7 @@ LIMITS = DataConfig(set_elements_max=3, map_fields_max=1, value_bytes_max=400)
 
 
 def apply_update(update: Update, actor: str = "n1.1.1") -> Versions:
-    versions = update_versions(EMPTY, actor, update, 1, LIMITS)
+    versions = apply_crdt_update(EMPTY, actor, update, 1, LIMITS)
     assert isinstance(versions, Versions)
     return versions
 
@@ -51,7 +51,7 @@ COUNTER = apply_update(CounterAdd(1))
     ],
 )
 def test_wording_of_rejected_updates(versions: Versions, update: Update, text: str) -> None:
-    misfit = update_versions(versions, "n1.1.1", update, 1, LIMITS)
+    misfit = apply_crdt_update(versions, "n1.1.1", update, 1, LIMITS)
     assert isinstance(misfit, UpdateRejection)
     assert misfit.why.startswith(text)
 

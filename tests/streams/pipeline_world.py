@@ -87,7 +87,7 @@ class Books:
                 found["arrived"] += each.source.produced_count(self._world.now)
                 found["waiting"] += each.source.waiting_count(self._world.now)
             found["refused"] += each.refused
-            found["queued"] += each.held_count
+            found["queued"] += each.item_count
             if each.outlet is not None:
                 found["lost"] += each.outlet.lost_count
                 found["unsure"] += each.outlet.unconfirmed_count

@@ -54,7 +54,7 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     ways = {name: delivery_fact(world, name) for name in ("n2", "n3", "n4")}
     assert [reported.recovered for reported in ways.values()].count(True) >= 1
     for name, reported in ways.items():
-        links = world.node(name).topics.neighbours("news")
+        links = world.node(name).topics.broadcast_neighbours("news")
         assert reported.recovered or reported.came_from in links
 
 

@@ -57,7 +57,7 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
         for node in world.live():
             for stage in node.flows.stages.values():
                 limit = DEMO.flow.unbounded_max if way == "unbounded" else bound
-                assert stage.held_count <= stage.limit == limit
+                assert stage.item_count <= stage.limit == limit
     world.run(12)
     world.until(counters.quiet, 90, "everything that was let in has come out")
     world.run(1)
@@ -93,7 +93,7 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
     last = FlowDemand("f", 1, 0, 9, link, 0, 0, 0)
 
     def ask() -> None:
-        outlet.apply_demand(
+        outlet.try_apply_demand(
             FlowDemand(
                 "f",
                 1,
@@ -112,18 +112,18 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
             case "ask":
                 inlet.requested += number
                 ask()
-                outlet.apply_demand(last, life)  # A delayed demand message has no effect.
+                outlet.try_apply_demand(last, life)  # A delayed demand message has no effect.
             case "make":
-                count = min(number, outlet.capacity)
+                count = min(number, outlet.remaining_demand)
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]
                 made += count
             case "send" | "drop":
                 for items in outlet.take_sendable_batches(7):
                     if what == "send":
-                        assert inlet.record_batch(
+                        assert inlet.try_accept_batch(
                             outlet.link, outlet.batch, outlet.sent, len(items)
                         )
-                        again = inlet.record_batch(
+                        again = inlet.try_accept_batch(
                             outlet.link, outlet.batch, outlet.sent, len(items)
                         )
                         assert not again
@@ -139,10 +139,10 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
                 ask()
             case "dead":
                 outlet.close()
-                assert outlet.capacity == 0
+                assert outlet.remaining_demand == 0
             case _:
                 outlet.on_connection_lost()
-                assert outlet.capacity == 0
+                assert outlet.remaining_demand == 0
         assert outlet.sent <= outlet.requested
         assert outlet.requested <= inlet.requested or outlet.link < inlet.link
     link += 1

@@ -18,9 +18,9 @@ from talk.stage.recorded import parse_slide_visits
 from tui.recording.rec_format import (
     MAGIC,
     VIEW_FACTS,
-    Body,
     FactChunk,
     PackedView,
+    RecordBody,
     RecordedMark,
     RecordingHeader,
 )
@@ -46,16 +46,18 @@ def compact(path: Path) -> None:
         writer = Writer(file, header)
         for record in records:
             if isinstance(record, RecordedMark):
-                writer.put(record)
+                writer.write_record(record)
             elif isinstance(record, FactChunk) or (
                 isinstance(record, PackedView) and record in needed
             ):
-                writer.put(replace(record, blob=zlib.compress(zlib.decompress(record.blob), 9)))
-        writer.end()
+                writer.write_record(
+                    replace(record, blob=zlib.compress(zlib.decompress(record.blob), 9))
+                )
+        writer.finish_file()
     draft.replace(path)
 
 
-def _read_records(path: Path) -> Iterator[Body | None]:
+def _read_records(path: Path) -> Iterator[RecordBody | None]:
     with path.open("rb") as file:
         reader, offset, kind = RecordReader(file), len(MAGIC), ""
         while kind != "Z":
@@ -63,7 +65,7 @@ def _read_records(path: Path) -> Iterator[Body | None]:
             yield body
 
 
-def _needed_snapshots(records: Sequence[Body | None]) -> list[PackedView]:
+def _needed_snapshots(records: Sequence[RecordBody | None]) -> list[PackedView]:
     """Return the snapshots to keep: the first one, the empty snapshot at the start of each cluster,
     and those that are needed to seek quickly to a slide.
     """

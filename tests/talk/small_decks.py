@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import DeckReport, check
+from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
 from talk.stage.backend import TalkBackend
 from talk.stage.measures import MEASURES
-from talk.stage.performance import Performance, PerformanceListener
+from talk.stage.performance import RunningTalk, TalkListener
 from talk.stage.simulated import SimulatedBackend
 
 GOOD = """\
@@ -104,10 +104,10 @@ def read(text: str) -> Deck:
 
 
 async def checked(
-    deck: Deck, backend: TalkBackend | None = None, *listeners: PerformanceListener
+    deck: Deck, backend: TalkBackend | None = None, *listeners: TalkListener
 ) -> DeckReport:
     """Run a deck without a display."""
-    return await check(
+    return await check_deck(
         deck, backend or SimulatedBackend(1), lambda _slide: None, listeners=listeners
     )
 
@@ -116,8 +116,8 @@ async def looked_at(deck: Deck) -> list[tuple[int, int]]:
     """Run a deck without a display, and return the (slide, step) of each `on_step` callback."""
     seen: list[tuple[int, int]] = []
 
-    def record_step(performance: Performance) -> None:
+    def record_step(performance: RunningTalk) -> None:
         seen.append((performance.director.slide.number, performance.director.step))
 
-    await check(deck, SimulatedBackend(1), lambda _slide: None, on_step=record_step)
+    await check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=record_step)
     return seen

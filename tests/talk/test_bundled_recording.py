@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import check
+from talk.check import check_deck
 from talk.deck.parser import open_deck
 from talk.stage.measures import MEASURES
 from talk.stage.recorded import open_recording
@@ -23,7 +23,7 @@ async def test_every_claim_holds_in_the_bundled_recording() -> None:
     assert deck.fallback == "road.rec"
     recorded = open_recording(SLIDES / deck.fallback, deck, real_time=False)
     assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"
-    report = await check(deck, recorded, lambda _slide: None)
+    report = await check_deck(deck, recorded, lambda _slide: None)
     broken = [result.text for result in report.claims if result.state != "held"]
     assert not broken, "rerecord: talk --check --real --rehearse FILE.rec"
     assert len(report.claims) > 140

@@ -10,7 +10,12 @@ from xml.etree import ElementTree as Xml
 import pytest
 
 from cluster.config import SECOND
-from talk.check import DeckReport, SlideReport, experiments_with_claims, slide_order
+from talk.check import (
+    DeckReport,
+    SlideReport,
+    experiments_with_claims,
+    slide_indexes_in_check_order,
+)
 from talk.report import (
     as_json,
     as_junit,
@@ -128,7 +133,7 @@ def test_questions_and_appendix_are_checked_after_the_main_sequence() -> None:
         "one\n<!-- end_slide -->\ntwo\n\n<!--\ntalk:\n  question: 1\n-->\n"
         "<!-- end_slide -->\n<!-- skip_slide -->\nnever\n<!-- end_slide -->\nthree\n"
     )
-    assert [deck.slides[place].number for place in slide_order(deck)] == [1, 4, 2]
+    assert [deck.slides[place].number for place in slide_indexes_in_check_order(deck)] == [1, 4, 2]
 
 
 def test_claimed_pairs_are_listed_before_they_run() -> None:

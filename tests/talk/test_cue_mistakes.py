@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from talk.check import check
+from talk.check import check_deck
 from talk.deck.grammar.tokens import suggest_keyword
 from talk.deck.model import Deck, Say
 from talk.report import summary_line
@@ -35,6 +35,8 @@ def test_upper_case_keyword_gets_a_suggestion() -> None:
 
 
 async def test_rejected_step_is_reported_as_failed_instead_of_late() -> None:
-    report = await check(deck_with("kill n2\nkill n2"), SimulatedBackend(1), lambda _slide: None)
+    report = await check_deck(
+        deck_with("kill n2\nkill n2"), SimulatedBackend(1), lambda _slide: None
+    )
     assert report.exit_status == 2
     assert summary_line(report).endswith("simulated nodes; 1 of 1 cues failed")

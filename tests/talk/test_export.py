@@ -11,8 +11,8 @@ from xml.etree import ElementTree as Xml
 import pytest
 
 from cluster.experiments.overlay.simulation import record_broadcast_traces
-from talk.check import DeckReport, check
-from talk.export import FRAMES, Shot, ShotCollector, page
+from talk.check import DeckReport, check_deck
+from talk.export import FRAMES, Screenshot, ScreenshotCollector, page
 from talk.report import summary_line
 from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
@@ -26,10 +26,12 @@ DECK = read(
 
 
 @cache
-def checked_deck() -> tuple[DeckReport, tuple[Shot, ...]]:
-    collector = ShotCollector(100, 30)
-    report = asyncio.run(check(DECK, SimulatedBackend(1), lambda _slide: None, on_step=collector))
-    return report, tuple(collector.shots())
+def checked_deck() -> tuple[DeckReport, tuple[Screenshot, ...]]:
+    collector = ScreenshotCollector(100, 30)
+    report = asyncio.run(
+        check_deck(DECK, SimulatedBackend(1), lambda _slide: None, on_step=collector)
+    )
+    return report, tuple(collector.render_screenshots())
 
 
 @pytest.fixture(name="html", scope="module")
@@ -77,9 +79,9 @@ def test_frozen_diagram_is_exported_as_it_was_when_it_froze() -> None:
         "wait views = 1 within 20s\nfreeze\nkill n2\nwait believing-dead n2 = all within 10s\n"
         "hold\nunfreeze\n```\n"
     )
-    collector = ShotCollector(100, 30)
-    asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
-    frozen, live = (shot.frames[0] for shot in collector.shots())
+    collector = ScreenshotCollector(100, 30)
+    asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
+    frozen, live = (shot.frames[0] for shot in collector.render_screenshots())
     assert frozen.count("✕") < live.count("✕")
 
 
@@ -104,11 +106,15 @@ overlay mesh
 @pytest.mark.slow
 @pytest.mark.wording
 def test_animation_is_exported_as_frames_including_the_last() -> None:
-    collector, deck = ShotCollector(120, 36), read(FILMS)
-    report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
-    assert "simulating" in collector.shots()[0].frames[0], "the animation is not computed yet"
+    collector, deck = ScreenshotCollector(120, 36), read(FILMS)
+    report = asyncio.run(
+        check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector)
+    )
+    assert "simulating" in collector.render_screenshots()[0].frames[0], (
+        "the animation is not computed yet"
+    )
     collector.film = record_broadcast_traces(1, 60)
-    wave, mesh = collector.shots()
+    wave, mesh = collector.render_screenshots()
     assert len(wave.frames) == len(mesh.frames) == FRAMES
     assert len(set(wave.frames)) > FRAMES // 2
     assert "60 of 60 reached" in wave.frames[-1]
@@ -159,11 +165,13 @@ async def test_export_is_one_page_that_fits_a_phone(html: str, tmp_path: Path) -
 @pytest.mark.slow
 @NEEDS_CHROMIUM
 async def test_browser_plays_an_animation_and_prints_its_last_frame(tmp_path: Path) -> None:
-    collector = ShotCollector(120, 36)
-    report = await check(read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=collector)
+    collector = ScreenshotCollector(120, 36)
+    report = await check_deck(
+        read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=collector
+    )
     collector.film = record_broadcast_traces(1, 60)
     file = tmp_path / "talk.html"
-    file.write_text(page(report, collector.shots(), seed=1), encoding="utf-8")
+    file.write_text(page(report, collector.render_screenshots(), seed=1), encoding="utf-8")
     frames = "[...document.querySelectorAll('#slide-2 svg')]"
     on = f"{frames}.map(e => getComputedStyle(e).display === 'block')"
     async with chromium(tmp_path) as browser:

@@ -11,7 +11,7 @@ from time import monotonic
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import DeckReport, SlideReport, check
+from talk.check import DeckReport, SlideReport, check_deck
 from talk.deck.parser import open_deck
 from talk.notebook import FORCE_MARKDOWN, render_notebook
 from talk.report import summary_line
@@ -36,7 +36,7 @@ def road() -> str:
 
 def test_notebook_has_the_text_and_the_measured_claims() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
-    report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None))
+    report = asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None))
     text = render_notebook(report, seed=1, with_notes=True)
     assert text.startswith("# A <short> *road* | x\n"), "Livebook shows titles verbatim"
     assert summary_line(report) in text

@@ -11,12 +11,12 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
-from talk.check import DeckReport, check
+from talk.check import DeckReport, check_deck
 from talk.deck.model import Act, ClusterSpec, Deck
-from talk.rehearsal import KIND, Rehearsal, experiment_results_path, slide_names
+from talk.rehearsal import KIND, RehearsalRecorder, experiment_results_path, slide_names
 from talk.report import failure_lines
 from talk.stage.backend import TalkBackendError
-from talk.stage.performance import Performance
+from talk.stage.performance import RunningTalk
 from talk.stage.recorded import RecordedBackend, open_recording, parse_slide_visits
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
@@ -65,7 +65,7 @@ pair one-token
 
 async def rehearse(deck: Deck, path: Path) -> DeckReport:
     backend = SimulatedBackend(1)
-    with Rehearsal(path, deck, backend.now) as rehearsal:
+    with RehearsalRecorder(path, deck, backend.now) as rehearsal:
         return await checked(deck, backend, rehearsal)
 
 
@@ -202,7 +202,7 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     assert (await rehearse(deck, path)).exit_status == 0
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
-    talk_run = Performance(deck, backend)
+    talk_run = RunningTalk(deck, backend)
     talk_run.go_to_slide(0)
     await talk_run.wait_until_idle()
     talk_run.step_forward()
@@ -221,7 +221,9 @@ async def test_edited_deck_matches_slides_by_title(
     swapped = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
     output: dict[str, str] = {}
     backend = open_recording(made[0], swapped, real_time=False)
-    report = await check(swapped, backend, lambda s: output.update({s.slide.title: s.blocked_on}))
+    report = await check_deck(
+        swapped, backend, lambda s: output.update({s.slide.title: s.blocked_on})
+    )
     assert "Other words" not in output, "the renamed slide was not rehearsed"
     assert len(backend.missing) == 1
     assert backend.warning
@@ -258,8 +260,8 @@ somebody notices: suspicions >= 1 within 5s of die
 async def test_visit_with_the_most_actions_is_replayed(tmp_path: Path) -> None:
     path, deck = tmp_path / "twice.rec", read(GOOD)
     backend = SimulatedBackend(1)
-    with Rehearsal(path, deck, backend.now) as rehearsal:
-        await check(deck, backend, lambda _slide: None, listeners=[rehearsal])
+    with RehearsalRecorder(path, deck, backend.now) as rehearsal:
+        await check_deck(deck, backend, lambda _slide: None, listeners=[rehearsal])
         rehearsal.marked("slide 2", backend.now)
         rehearsal.marked("slide 3", backend.now)
     recorded = open_recording(path, deck, real_time=False)
@@ -325,7 +327,7 @@ def test_cluster_recording_is_rejected_as_a_rehearsal(
         facts = recording.facts_between(0, 50)
     path = tmp_path / "cluster.rec"
     with Recorder(path, "a cluster", facts[0].at) as recorder:
-        recorder.observe(facts, facts[-1].at)
+        recorder.record_facts(facts, facts[-1].at)
     with pytest.raises(TalkBackendError, match=path.name):
         open_recording(path, read(TWO))
 
@@ -334,7 +336,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     deck, backend, output = read(GOOD), SimulatedBackend(1), list[str]()
-    with Rehearsal(tmp_path / "a.rec", deck, backend.now) as rehearsal:
+    with RehearsalRecorder(tmp_path / "a.rec", deck, backend.now) as rehearsal:
         rehearsal.complain = output.append
 
         def refuse(*_: object) -> None:
@@ -351,10 +353,10 @@ def test_rehearsal_reports_slide_and_claim_durations(tmp_path: Path) -> None:
     seconds = iter(range(1_000))
     deck = read(GOOD)
 
-    async def rehearse() -> Rehearsal:
+    async def rehearse() -> RehearsalRecorder:
         backend = SimulatedBackend(1)
         path = tmp_path / "a.rec"
-        with Rehearsal(path, deck, backend.now, lambda: float(next(seconds))) as rehearsal:
+        with RehearsalRecorder(path, deck, backend.now, lambda: float(next(seconds))) as rehearsal:
             await checked(deck, backend, rehearsal)
             return rehearsal
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import DeckReport, check, experiments_with_claims
+from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
@@ -19,7 +19,7 @@ from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence,
 from talk.deck.parser import open_deck
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
-from talk.stage.pair_worker import PairWorkers
+from talk.stage.pair_worker import ExperimentWorkers
 from talk.stage.simulated import SimulatedBackend
 
 SEED = 7
@@ -134,10 +134,10 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
 
 async def check_on_simulated_nodes(seed: int) -> DeckReport:
     deck = road()
-    workers = PairWorkers(seed)
+    workers = ExperimentWorkers(seed)
     workers.prefetch_results(experiments_with_claims(deck))
     backend = SimulatedBackend(seed, workers)
     try:
-        return await check(deck, backend, lambda _report: None)
+        return await check_deck(deck, backend, lambda _report: None)
     finally:
         await backend.stop()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from textual.pilot import Pilot
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
@@ -37,7 +37,7 @@ class FakeHands:
         self.done.append(request)
         return f"{request}, done"
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> str:
         return await self._act(" ".join((order, *nodes)))
 
     async def stop(self) -> None:

@@ -31,11 +31,11 @@ from cluster.facts import (
     SnapshotTaken,
     SuspicionEvidence,
     SuspicionRaised,
-    Via,
+    UpdateSource,
     WindowClosed,
     WorkloadCounted,
 )
-from cluster.store.ring import build_layout, build_ring
+from cluster.store.ring import build_architecture_ring, build_ring
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.snapshot import (
     NO_MASTER,
@@ -194,7 +194,12 @@ class Teller:
     # --- membership views ------------------------------------------------------------------------
 
     def believe(
-        self, node: NodeId, at: int, claim: Claim, via: Via = "gossip", teller: NodeId | str = ""
+        self,
+        node: NodeId,
+        at: int,
+        claim: Claim,
+        via: UpdateSource = "gossip",
+        teller: NodeId | str = "",
     ) -> FactId:
         """Change the state that one node records for another node."""
         old = self.beliefs[node].get(claim.name)
@@ -226,12 +231,12 @@ class Teller:
             self.say(node, at + (420 + index * 11) * MS, RingChanged(self.ring(node), 38, 0))
 
     def spread(
-        self, at: int, claim: Claim, steps: list[tuple[int, str, str]], via: Via = "gossip"
+        self, at: int, claim: Claim, steps: list[tuple[int, str, str]], via: UpdateSource = "gossip"
     ) -> None:
         """Spread a membership update. Each step is (delay in ms, receiver, sender). An empty sender
         means that the receiver detected the change itself.
         """
-        own: Via = "probe" if claim.state is SUSPECT else "timer"
+        own: UpdateSource = "probe" if claim.state is SUSPECT else "timer"
         for delay, node, teller in steps:
             self.believe(
                 NodeId(node), at + delay * MS, claim, via if teller else own, teller or node
@@ -264,11 +269,10 @@ class Teller:
 
     def keys(self, node: NodeId, at: int) -> int:
         """Return the number of keys that a node stores."""
-        owned = sum(1 for owners in self.ring(node).owners if self._index(node) in owners)
+        ring = self.ring(node)
+        index = ring.members.index(node)
+        owned = sum(index in owners for owners in ring.owners)
         return self.acknowledged * owned // 64
-
-    def _index(self, node: NodeId) -> int:
-        return self.ring(node).members.index(node)
 
     # --- periodic facts --------------------------------------------------------------------------
 
@@ -397,7 +401,7 @@ def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
 def whole(members: tuple[NodeId, ...]) -> RingTable:
     """Return the partition table of a cluster in which every node stores every partition."""
     kind = ArchitectureConfig(kind="failover", founders=members)
-    ring = build_layout(kind, DEMO.ring, members)
+    ring = build_architecture_ring(kind, DEMO.ring, members)
     everybody = tuple(range(len(ring.members)))
     return RingTable(ring.digest, ring.members, 64, ring.replicas, (everybody,) * 64)
 

@@ -9,8 +9,8 @@ import os
 from difflib import unified_diff
 from pathlib import Path
 
-from tui.draw.frame import Frame, ink_at
-from tui.draw.themes import is_known_role
+from tui.draw.frame import Frame, style_by_id
+from tui.draw.themes import is_known_colour_role
 from tui.screens.chrome.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -58,5 +58,8 @@ def assert_golden_chrome(name: str, *frames: Frame) -> None:
 
 def assert_known_roles(frame: Frame) -> None:
     """Assert that the theme defines every colour role in the frame."""
-    used = {ink_at(index) for row in frame.inks for index in row}
-    assert all(is_known_role(ink.fg) and (not ink.bg or is_known_role(ink.bg)) for ink in used)
+    used = {style_by_id(index) for row in frame.inks for index in row}
+    assert all(
+        is_known_colour_role(ink.fg) and (not ink.bg or is_known_colour_role(ink.bg))
+        for ink in used
+    )

@@ -26,7 +26,7 @@ from cluster.facts import (
     SnapshotTaken,
     StartReason,
     SupervisorEscalated,
-    Via,
+    UpdateSource,
 )
 from cluster.store.ring import partition_of
 from cluster.values.members import Address, NodeId
@@ -196,7 +196,7 @@ def twins() -> tuple[Fact, ...]:
             for i, node in enumerate(mine):
                 for j, other in enumerate(theirs):
                     at = KILLED + (delay + i * 40 + j * 90) * MS
-                    via: Via = "probe" if state is SUSPECT else "timer"
+                    via: UpdateSource = "probe" if state is SUSPECT else "timer"
                     teller.believe(node, at, teller.claim(other, state, node), via, node)
     before = dict(teller.rooms)
     for room in sorted(before)[:12]:

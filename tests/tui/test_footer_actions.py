@@ -14,7 +14,7 @@ from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
 from tui.fold.fold import fold
-from tui.footer import fit_actions, footer_actions
+from tui.footer import fit_action_labels, footer_actions
 from tui.keys import KEYS
 from tui.names import ScreenName
 from tui.recording.live_buffer import LiveBuffer
@@ -28,7 +28,7 @@ def demo(at: int) -> Scene:
 
 
 def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:
-    fitted = fit_actions(footer_actions(scene, screen), width)
+    fitted = fit_action_labels(footer_actions(scene, screen), width)
     return [f"{action.cap} {label}" for action, label in fitted]
 
 
@@ -66,7 +66,7 @@ async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() ->
         await see_cluster(pilot)
         await pilot.press("s")
         await see(pilot, lambda: hands.done == ["start n4"])
-        app.do("replay")
+        app.perform_action("replay")
         player = app.feed.playback.player
         assert player.position is not None
         assert (player.position.t, player.playing, player.speed_label) == (
@@ -75,7 +75,7 @@ async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() ->
             "¼×",
         )
         await pilot.press("L")
-        assert app.feed.playback.following
+        assert app.feed.playback.is_following_live
 
 
 async def test_r_without_a_failure_stays_live() -> None:
@@ -83,7 +83,10 @@ async def test_r_without_a_failure_stays_live() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("r")
-        assert (app.displayed_scene().notice, app.feed.playback.following) == (NO_FAILURE, True)
+        assert (app.displayed_scene().notice, app.feed.playback.is_following_live) == (
+            NO_FAILURE,
+            True,
+        )
 
 
 @pytest.mark.slow
@@ -99,7 +102,7 @@ def test_replay_in_a_recording_returns_to_where_it_started() -> None:
         origin = playback.player
         for _ in range(2):
             replay.start(playback, ClusterView(), end)
-            assert playback.moment(view, end)[1] == KILLED - LEAD_US
-        assert replay.leave(playback)
+            assert playback.displayed_view_and_time(view, end)[1] == KILLED - LEAD_US
+        assert replay.try_restore_position(playback)
         assert playback.player == origin
-    assert not replay.leave(playback)
+    assert not replay.try_restore_position(playback)

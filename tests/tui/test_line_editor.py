@@ -16,7 +16,7 @@ def at_work(text: str = "") -> LineEditor:
     console = LineEditor(offer)
     console.open(":")
     for character in text:
-        console.key(character, character)
+        console.handle_key(character, character)
     return console
 
 
@@ -26,7 +26,7 @@ def shown(console: LineEditor) -> str:
 
 def test_enter_returns_the_line_and_closes_the_editor() -> None:
     console = at_work("live")
-    entered = console.key("enter", "\r")
+    entered = console.handle_key("enter", "\r")
     assert entered is not None
     assert (entered.kind, entered.text) == (":", "live")
     assert console.line is None
@@ -35,61 +35,64 @@ def test_enter_returns_the_line_and_closes_the_editor() -> None:
 def test_characters_are_inserted_at_the_cursor() -> None:
     console = at_work("kil n4")
     for _ in range(3):
-        console.key("left", None)
-    console.key("l", "l")
+        console.handle_key("left", None)
+    console.handle_key("l", "l")
     assert shown(console) == "kill n4"
-    console.key("ctrl+w", None)
+    console.handle_key("ctrl+w", None)
     assert shown(console) == " n4"
-    console.key("end", None)
-    console.key("backspace", None)
+    console.handle_key("end", None)
+    console.handle_key("backspace", None)
     assert shown(console) == " n"
 
 
 def test_escape_or_backspace_on_an_empty_line_cancels() -> None:
     console = at_work("x")
-    console.key("escape", None)
+    console.handle_key("escape", None)
     assert console.line is None
     console = at_work("x")
-    console.key("backspace", None)
+    console.handle_key("backspace", None)
     assert shown(console) == ""
-    console.key("backspace", None)
+    console.handle_key("backspace", None)
     assert console.line is None
 
 
 def test_up_and_down_browse_the_history_and_restore_the_draft() -> None:
     console = at_work("one")
-    console.key("enter", None)
+    console.handle_key("enter", None)
     console.open(":")
     for character in "two":
-        console.key(character, character)
-    console.key("enter", None)
+        console.handle_key(character, character)
+    console.handle_key("enter", None)
     console.open(":")
-    console.key("t", "t")
-    seen = [console.key(key, None) or shown(console) for key in ("up", "up", "up", "down", "down")]
+    console.handle_key("t", "t")
+    seen = [
+        console.handle_key(key, None) or shown(console)
+        for key in ("up", "up", "up", "down", "down")
+    ]
     assert seen == ["two", "one", "one", "two", "t"]
 
 
 def test_tab_cycles_through_completions() -> None:
     console = at_work("k")
-    seen = [console.key("tab", None) or shown(console) for _ in range(4)]
+    seen = [console.handle_key("tab", None) or shown(console) for _ in range(4)]
     assert seen == ["kill n1", "kill n2", "kill n3", "kill n1"]
-    console.key("shift+tab", None)
+    console.handle_key("shift+tab", None)
     assert shown(console) == "kill n3"
 
 
 def test_unique_completion_appends_a_space() -> None:
     console = at_work("ma")
-    console.key("tab", None)
+    console.handle_key("tab", None)
     assert shown(console) == "matrix "
 
 
 def test_a_filter_is_not_completed_and_has_a_history_of_its_own() -> None:
     console = at_work("kill n1")
-    console.key("enter", None)
+    console.handle_key("enter", None)
     console.open("/")
-    console.key("k", "k")
-    console.key("tab", None)
-    console.key("up", None)
+    console.handle_key("k", "k")
+    console.handle_key("tab", None)
+    console.handle_key("up", None)
     assert shown(console) == "k"
 
 
@@ -100,7 +103,7 @@ def test_lines_and_histories_are_bounded() -> None:
         console.paste(f"{number}\n" * 100)
         assert console.line is not None
         assert len(console.line.text) <= LINE_MAX
-        console.key("enter", None)
+        console.handle_key("enter", None)
     assert len(console.history[":"]) == HISTORY_MAX
 
 
@@ -113,6 +116,6 @@ def test_cursor_stays_within_the_line_for_any_keys() -> None:
         if console.line is None:
             console.open("/" if step % 3 == 0 else ":")
         key = random.choice(keys)
-        console.key(key, key if len(key) == 1 else " " if key == "space" else None)
+        console.handle_key(key, key if len(key) == 1 else " " if key == "space" else None)
         line = console.line or TypedLine(":")
         assert 0 <= line.cursor <= len(line.text), (step, key)

@@ -16,8 +16,8 @@ from tui.terminal import (
     ATTRIBUTES,
     BACKGROUND,
     enable_ascii_fallback,
-    is_light,
-    lightness,
+    has_light_background,
+    parse_lightness,
     supports_unicode,
     wants_ascii,
 )
@@ -32,10 +32,10 @@ from tui.terminal import (
     ],
 )
 def test_background_lightness_is_parsed_from_the_terminal_reply(answer: bytes, light: bool) -> None:
-    found = lightness(answer)
+    found = parse_lightness(answer)
     assert found is not None
     assert (found > 0.5) == light
-    assert lightness(b"\x1b[?62c") is None
+    assert parse_lightness(b"\x1b[?62c") is None
 
 
 def test_background_query_overlaps_other_work_and_restores_terminal_settings() -> None:
@@ -43,7 +43,7 @@ def test_background_query_overlaps_other_work_and_restores_terminal_settings() -
     before = termios.tcgetattr(theirs)
     ask = """
 import os, tui.terminal
-light = tui.terminal.is_light(os.environ, lambda: print("meanwhile", flush=True))
+light = tui.terminal.has_light_background(os.environ, lambda: print("meanwhile", flush=True))
 raise SystemExit(7 if light else 8)
 """
     with subprocess.Popen(
@@ -64,10 +64,10 @@ raise SystemExit(7 if light else 8)
 
 
 def test_colorfgbg_is_the_fallback_for_the_background() -> None:
-    assert is_light({"COLORFGBG": "0;15"})
-    assert is_light({"COLORFGBG": "0;default;15"})
-    assert not is_light({"COLORFGBG": "15;0"})
-    assert not is_light({})
+    assert has_light_background({"COLORFGBG": "0;15"})
+    assert has_light_background({"COLORFGBG": "0;default;15"})
+    assert not has_light_background({"COLORFGBG": "15;0"})
+    assert not has_light_background({})
 
 
 def printed(text: str, encoding: str, monkeypatch: pytest.MonkeyPatch) -> bytes:

@@ -16,7 +16,7 @@ from tests.world import World
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.status.stories.story import Story, build_story, story_roots
+from tui.status.stories.story import CausalTrace, build_trace, trace_roots
 from tui.status.stories.story_selection import TraceSelection
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
@@ -54,15 +54,15 @@ def view() -> tuple[ClusterView, int]:
     return fold(ClusterView(), facts), now
 
 
-def operations(index: TraceIndex, now: int) -> list[Story]:
+def operations(index: TraceIndex, now: int) -> list[CausalTrace]:
     """Return the traces of the operations, oldest first."""
-    found = [f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted)]
-    return [build_story(index, fact, now) for fact in reversed(found)]
+    found = [f for f in trace_roots(index, now) if isinstance(f.payload, OperationStarted)]
+    return [build_trace(index, fact, now) for fact in reversed(found)]
 
 
-def accusation(index: TraceIndex, now: int) -> Story:
-    found = [f for f in story_roots(index, now) if not isinstance(f.payload, OperationStarted)]
-    return build_story(index, found[0], now)
+def accusation(index: TraceIndex, now: int) -> CausalTrace:
+    found = [f for f in trace_roots(index, now) if not isinstance(f.payload, OperationStarted)]
+    return build_trace(index, found[0], now)
 
 
 def text(frame: Frame) -> str:

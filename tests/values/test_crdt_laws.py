@@ -18,6 +18,7 @@ from cluster.config import DataConfig
 from cluster.values.crdt import (
     TYPES,
     CounterAdd,
+    CrdtState,
     Dot,
     FieldUpdate,
     LwwSet,
@@ -27,7 +28,6 @@ from cluster.values.crdt import (
     SeenDots,
     SetAdd,
     SetRemove,
-    State,
     Update,
     apply_update,
     merge_seen_dots,
@@ -35,7 +35,7 @@ from cluster.values.crdt import (
     seen_dots,
     to_json_value,
 )
-from cluster.values.typed_records import PREFIX, UpdateRejection, type_and_value, update_versions
+from cluster.values.typed_records import PREFIX, UpdateRejection, apply_crdt_update, type_and_value
 from cluster.values.versions import EMPTY, TypeName, Versions, merge, put
 from tests.message_data import extract_data
 
@@ -64,7 +64,7 @@ UPDATES: dict[TypeName, st.SearchStrategy[Update]] = {
 }
 
 
-def delta(state: State, update: Update, dot: Dot) -> State:
+def delta(state: CrdtState, update: Update, dot: Dot) -> CrdtState:
     change: Any = update
     return state.delta(change, dot)
 
@@ -74,7 +74,7 @@ def test_every_type_has_updates_to_try() -> None:
 
 
 @st.composite
-def diverged(draw: st.DrawFn, kind: TypeName) -> list[State]:
+def diverged(draw: st.DrawFn, kind: TypeName) -> list[CrdtState]:
     """Generate three replicas after random updates and one-way merges."""
     held = [TYPES[kind].empty] * REPLICAS
     counts = [0] * REPLICAS
@@ -92,7 +92,7 @@ def diverged(draw: st.DrawFn, kind: TypeName) -> list[State]:
 @pytest.mark.parametrize("kind", TYPES)
 def test_joins_commute_associate_and_are_idempotent(kind: TypeName) -> None:
     @given(diverged(kind))
-    def holds(held: list[State]) -> None:
+    def holds(held: list[CrdtState]) -> None:
         whole = merge_states(merge_states(held[0], held[1]), held[2])
         for a, b, c in permutations(held):
             assert merge_states(a, b) == merge_states(b, a)
@@ -112,7 +112,7 @@ def test_reordered_and_duplicated_deltas_produce_the_full_state(kind: TypeName) 
         empty, updates = TYPES[kind].empty, UPDATES[kind]
         held = [empty] * REPLICAS
         counts = [0] * REPLICAS
-        deltas: list[State] = []
+        deltas: list[CrdtState] = []
         steps = st.lists(st.tuples(replicas, replicas, st.none() | updates), max_size=12)
         for at, other, update in data.draw(steps):
             if update is None:
@@ -165,7 +165,7 @@ class Key(RuleBasedStateMachine):
 
     @rule(at=replicas, amount=amounts)
     def add(self, at: int, amount: int) -> None:
-        after = update_versions(self.held[at], self._actor(at), CounterAdd(amount), 1, LIMITS)
+        after = apply_crdt_update(self.held[at], self._actor(at), CounterAdd(amount), 1, LIMITS)
         assert isinstance(after, Versions)
         self.held[at] = after
         number = len(self.added)
@@ -274,7 +274,7 @@ class SetKey(RuleBasedStateMachine):
         self.adds[to] = {n: e for n, e in both.items() if n not in self.gone[to]}
 
     def _change(self, at: int, update: SetAdd | SetRemove) -> None:
-        after = update_versions(self.held[at], f"n{at}.1.1", update, 1, LIMITS)
+        after = apply_crdt_update(self.held[at], f"n{at}.1.1", update, 1, LIMITS)
         assert isinstance(after, Versions)
         self.held[at] = after
 
@@ -327,20 +327,20 @@ def test_causally_later_lww_write_wins_despite_clock_skew() -> None:
 
 
 def update(held: Versions, change: Update, actor: str = "n1.1.1") -> Versions:
-    after = update_versions(held, actor, change, 1, LIMITS)
+    after = apply_crdt_update(held, actor, change, 1, LIMITS)
     assert isinstance(after, Versions), after
     return after
 
 
 def test_key_keeps_its_type_until_a_put_with_its_context_replaces_it() -> None:
     counted = update(EMPTY, CounterAdd(2))
-    refused = update_versions(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
+    refused = apply_crdt_update(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
     assert isinstance(refused, UpdateRejection)
     assert refused.code == "wrong-type"
     replaced = put(counted, counted.context, "n1.1.1", b"plain", "text/plain", 1)
     assert type_and_value(replaced) is None
     assert isinstance(
-        update_versions(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), UpdateRejection
+        apply_crdt_update(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), UpdateRejection
     )
     deleted = put(replaced, replaced.context, "n1.1.1", None, "", 1)
     assert type_and_value(update(deleted, SetAdd(("x",)))) == ("set", ["x"])
@@ -349,7 +349,7 @@ def test_key_keeps_its_type_until_a_put_with_its_context_replaces_it() -> None:
 def test_concurrent_values_of_different_types_are_a_conflict() -> None:
     both = merge(update(EMPTY, CounterAdd(1)), update(EMPTY, SetAdd(("x",)), "n2.1.1"))
     assert type_and_value(both) is None
-    refused = update_versions(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
+    refused = apply_crdt_update(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
     assert isinstance(refused, UpdateRejection)
     assert refused.code == "type-conflict"
 
@@ -363,18 +363,18 @@ def test_invalid_bytes_with_a_crdt_content_type_are_not_a_typed_value() -> None:
 def test_growth_past_a_limit_is_rejected_but_removal_is_allowed() -> None:
     limits = DataConfig(set_elements_max=3, map_fields_max=2, value_bytes_max=400)
     full = update(EMPTY, SetAdd((1, 2, 3)))
-    refused = update_versions(full, "n1.1.1", SetAdd((4,)), 1, limits)
+    refused = apply_crdt_update(full, "n1.1.1", SetAdd((4,)), 1, limits)
     assert isinstance(refused, UpdateRejection)
     assert (refused.code, extract_data(refused.why)) == ("limit-exceeded", ["3"])
     fatter = merge(full, update(EMPTY, SetAdd((7, 8)), "n2.1.1"))
-    assert isinstance(update_versions(fatter, "n1.1.1", SetRemove((1,)), 1, limits), Versions)
+    assert isinstance(apply_crdt_update(fatter, "n1.1.1", SetRemove((1,)), 1, limits), Versions)
     fields_full = update(
         update(EMPTY, MapUpdate("a", CounterAdd(1))), MapUpdate("b", CounterAdd(1))
     )
-    third = update_versions(fields_full, "n1.1.1", MapUpdate("c", CounterAdd(1)), 1, limits)
+    third = apply_crdt_update(fields_full, "n1.1.1", MapUpdate("c", CounterAdd(1)), 1, limits)
     assert isinstance(third, UpdateRejection)
     assert (third.code, extract_data(third.why)) == ("limit-exceeded", ["2"])
-    long = update_versions(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
+    long = apply_crdt_update(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
     assert isinstance(long, UpdateRejection)
     assert long.code == "value-too-long"
     assert "400" in extract_data(long.why)
@@ -383,11 +383,11 @@ def test_growth_past_a_limit_is_rejected_but_removal_is_allowed() -> None:
 def test_counter_overflow_is_rejected() -> None:
     held = EMPTY
     for _ in range(512):
-        after = update_versions(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS)
+        after = apply_crdt_update(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS)
         assert isinstance(after, Versions)
         held = after
     assert isinstance(
-        update_versions(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS), UpdateRejection
+        apply_crdt_update(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS), UpdateRejection
     )
 
 
@@ -396,4 +396,4 @@ def test_arbitrary_bytes_with_a_crdt_content_type_never_raise(blob: bytes) -> No
     for name in TYPES:
         held = put(EMPTY, {}, "n1.1.1", blob, PREFIX + name, 0)
         type_and_value(held)
-        update_versions(held, "n2.1.1", CounterAdd(1), 0, LIMITS)
+        apply_crdt_update(held, "n2.1.1", CounterAdd(1), 0, LIMITS)

@@ -23,7 +23,7 @@ from cluster.values.receipts import (
     issue_receipt,
     trim_receipts,
 )
-from cluster.values.typed_records import type_and_value, update_versions
+from cluster.values.typed_records import apply_crdt_update, type_and_value
 from cluster.values.versions import (
     EMPTY,
     Context,
@@ -46,7 +46,7 @@ def write(held: Versions, actor: str, value: bytes, context: Context) -> Version
 
 
 def update(held: Versions, actor: str, change: SetAdd | SetRemove, name: str) -> Versions:
-    result = update_versions(held, actor, change, 0, DEMO.data)
+    result = apply_crdt_update(held, actor, change, 0, DEMO.data)
     assert isinstance(result, Versions)
     return receipted(result, actor, derive_write_id(name))
 

@@ -12,7 +12,7 @@ from cluster.values.versions import (
     Context,
     Record,
     Versions,
-    actor_for_write,
+    actor_id_for_write,
     includes_versions,
     merge,
     node_of_actor,
@@ -43,7 +43,7 @@ class Replicas:
         self.writes += 1
         self.serial += 1
         held = self.held[replica]
-        actor = actor_for_write(held, f"n{replica}", self.boots[replica], self.serial)
+        actor = actor_id_for_write(held, f"n{replica}", self.boots[replica], self.serial)
         value = b"%d" % self.writes
         after = put(self.versions(replica), context, actor, value, "text/plain", 0)
         self.held[replica] = Record(after, actor)
@@ -132,10 +132,10 @@ def test_blind_write_keeps_unobserved_siblings() -> None:
 
 def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
     held = Record(EMPTY, "n1.5.2")
-    assert actor_for_write(held, "n1", 5, 9) == "n1.5.2"
-    assert actor_for_write(held, "n1", 6, 1) == "n1.6.1"
-    assert actor_for_write(None, "n1", 5, 9) == "n1.5.9"
-    assert actor_for_write(Record(EMPTY), "n1", 5, 10) == "n1.5.a"
+    assert actor_id_for_write(held, "n1", 5, 9) == "n1.5.2"
+    assert actor_id_for_write(held, "n1", 6, 1) == "n1.6.1"
+    assert actor_id_for_write(None, "n1", 5, 9) == "n1.5.9"
+    assert actor_id_for_write(Record(EMPTY), "n1", 5, 10) == "n1.5.a"
     assert node_of_actor("n1.5.2") == "n1"
 
 

@@ -25,8 +25,8 @@ from tui.cli.http_requests import (
 )
 from tui.engines.errors import PollErrorKind
 from tui.engines.registry import EngineError, without_secrets
-from tui.routes.findings import route_failure, with_doubt
-from tui.routes.opening import entry_address, open_route
+from tui.routes.findings import append_tunnel_warning, route_failure
+from tui.routes.opening import open_route, resolve_seed_address
 from tui.routes.options import parse_route
 from tui.sources.polled import read_cluster
 
@@ -71,27 +71,27 @@ def inspect(
         try:
             return _inspect(text, token, tls)
         except RequestError as error:
-            tunnel.check().result()
+            tunnel.check_health().result()
             if reason := route_failure(tunnel):
                 raise RequestError(reason, "unreachable", code="route-failed") from None
-            error.args = (with_doubt(str(error), tunnel),)
+            error.args = (append_tunnel_warning(str(error), tunnel),)
             raise
 
 
-def _inspect(text: str, token: str, tls: bool | SSLContext) -> Status:
-    scheme, separator, _ = text.partition("://")
+def _inspect(addresses: str, token: str, tls: bool | SSLContext) -> Status:
+    scheme, separator, _ = addresses.partition("://")
     if separator and scheme.rpartition(",")[2] not in ("http", "https"):
         if token or tls:
             raise ValueError(
                 "specify the credentials and TLS options of an external system in its URL"
             )
-        return _inspect_external(text)
-    seeds, tls = parse_addresses(text, tls)
+        return _inspect_external(addresses)
+    seeds, tls = parse_addresses(addresses, tls)
     context = client_context() if tls is True else tls
     errors: list[RequestError] = []
     for seed in seeds:
         try:
-            return _inspect_from(entry_address(seed), token, context)
+            return _inspect_from(resolve_seed_address(seed), token, context)
         except RequestError as error:
             errors.append(error)
     worst = min(errors, key=lambda error: error.kind == "unreachable")

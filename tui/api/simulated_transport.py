@@ -87,7 +87,9 @@ class _SimulatedNode:
 
     async def request(self, request: NodeRequest, /) -> Response:
         responses: list[Response] = []
-        self._gate.world.after(0, lambda: self._gate.ask(self.name, request, responses.append))
+        self._gate.world.after(
+            0, lambda: self._gate.send_request(self.name, request, responses.append)
+        )
         if not self._run_until(lambda: bool(responses), self._timeout_s):
             raise TransportError(self.name, "timeout", TimeoutError(), sent=True)
         if responses[0] is None:

@@ -142,7 +142,7 @@ class Simulation:
     @_locked
     def digest(self) -> str:
         """Return a hash of all events so far and of all disks. Equal runs have equal digests."""
-        return self._world.digest()
+        return self._world.state_digest()
 
     # --- time ------------------------------------------------------------------------------------
 
@@ -155,7 +155,9 @@ class Simulation:
     def wait_until_ready(self) -> None:
         """Run until the nodes agree on the ring, and have transferred all partitions and hints."""
         cluster, deadline = self._cluster, self.now + READY_WITHIN_S
-        while not (cluster.settled() and cluster.has_one_master() and cluster.hints_delivered()):
+        while not (
+            cluster.has_converged() and cluster.has_one_master() and cluster.hints_delivered()
+        ):
             if self.now >= deadline:
                 raise ClusterError(
                     f"the cluster did not become ready in {READY_WITHIN_S:g} simulated seconds. "
@@ -164,15 +166,17 @@ class Simulation:
                 )
             self.run(READY_CHECK_S)
 
-    def _run_until(self, condition: Callable[[], bool], seconds: float) -> bool:
+    def _run_until(self, condition: Callable[[], bool], timeout_s: float) -> bool:
         def should_stop() -> bool:
             return self._interrupt is not None or condition()
 
-        span_us = round(seconds * SECOND)
-        return self._run_nodes(lambda: condition() or self._world.until(should_stop, span_us))
+        span_us = round(timeout_s * SECOND)
+        return self._with_room_types_registered(
+            lambda: condition() or self._world.run_until(should_stop, span_us)
+        )
 
     @_locked
-    def _run_nodes(self, work: Callable[[], T]) -> T:
+    def _with_room_types_registered(self, work: Callable[[], T]) -> T:
         # Nodes find room classes in a process-wide table, which simulations must not share.
         before = dict(BEHAVIOURS)
         BEHAVIOURS.update(self._behaviours)
@@ -202,7 +206,7 @@ class Simulation:
 
     def _run_callback(self, callback: Callable[[], T]) -> T:
         """Run a room's callback, and remember any `KeyboardInterrupt`. The node would treat the
-        interrupt as a room crash, so `_run_nodes` raises it again afterwards.
+        interrupt as a room crash, so `_with_room_types_registered` raises it again afterwards.
         """
         try:
             return callback()
@@ -218,7 +222,7 @@ class Simulation:
         `sender` and `receiver` are a node, "client" or "*". `kind` is a kind of message, such as
         "write", "ack" or "reply", or "*". Dropping a TCP message closes its connection.
         """
-        self._control(StepCommand("drop", sender, receiver, kind))
+        self._apply_step_command(StepCommand("drop", sender, receiver, kind))
 
     def hold(self, sender: str = ANY, receiver: str = ANY, kind: str = ANY) -> None:
         """Hold the next message that matches, until `deliver` or `drop` is called.
@@ -226,11 +230,11 @@ class Simulation:
         A held TCP message blocks the messages behind it. After 3 seconds, a blocked connection
         between two nodes times out, and its messages are lost.
         """
-        self._control(StepCommand("hold", sender, receiver, kind))
+        self._apply_step_command(StepCommand("hold", sender, receiver, kind))
 
     def deliver(self, sender: str = ANY, receiver: str = ANY, kind: str = ANY) -> None:
         """Deliver the oldest held message that matches, and then the messages that it blocked."""
-        self._control(StepCommand("deliver", sender, receiver, kind))
+        self._apply_step_command(StepCommand("deliver", sender, receiver, kind))
 
     @property
     def held(self) -> tuple[tuple[str, str, str], ...]:
@@ -240,13 +244,13 @@ class Simulation:
             held = (flight for flight in self._gate.flights if flight.fate == "held")
             return tuple((flight.sender, flight.receiver, flight.kind) for flight in held)
 
-    def _control(self, command: StepCommand) -> None:
+    def _apply_step_command(self, command: StepCommand) -> None:
         for name in (command.sender, command.receiver):
             if name not in (ANY, CLIENT):
                 self._host(name)
         check_choice("kind", command.kind, (*MESSAGE_KINDS, ANY))
         try:
-            self._run_nodes(lambda: self._gate.apply(command))
+            self._with_room_types_registered(lambda: self._gate.apply(command))
         except StepRefusedError as error:
             raise ClusterError(str(error), "no-such-message") from None
 

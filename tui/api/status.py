@@ -6,8 +6,8 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import PredictionStatus, prediction, status
-from tui.status.health.findings import assess_health, findings
+from tui.cli.text.status_report import PredictionStatus, build_status, predict_outage
+from tui.status.health.findings import assess_health, health_findings
 from tui.status.state.observed import skipped_text
 from tui.view.model import ClusterView
 
@@ -16,12 +16,12 @@ class Status:
     """The health of a cluster. `str()` returns the text that the `status` command prints."""
 
     def __init__(self, view: ClusterView, at: int) -> None:
-        self._report = status(view, at)
+        self._report = build_status(view, at)
         self.view = view
         """Everything that is known about the cluster."""
         self.at = at
         """The time of the observation, in microseconds since 1970."""
-        self.findings: tuple[Finding, ...] = tuple(findings(view, at))
+        self.findings: tuple[Finding, ...] = tuple(health_findings(view, at))
         """The conclusions about the cluster, most important first."""
 
     @property
@@ -57,7 +57,7 @@ class Status:
         The result has the fields of `without` in the JSON document. Its `outcome` is "safe", "fails"
         or "unknown". Raises ValueError if a node is unknown or the system isn't supported.
         """
-        return prediction(self.view, self.at, nodes)
+        return predict_outage(self.view, self.at, nodes)
 
     @property
     def verdict(self) -> str:

@@ -150,7 +150,7 @@ def parse_fraction(text: str) -> float:
     return value
 
 
-def non_negative_integer(text: str) -> int:
+def parse_non_negative_int(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 12):
         raise argparse.ArgumentTypeError(f"invalid number {text!r}: must be a non-negative integer")
     return int(text)
@@ -169,7 +169,7 @@ def read_standard_input() -> bytes:
         return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
 
 
-def writable_file(text: str) -> str:
+def parse_output_file(text: str) -> str:
     """Check that an output file can be written, without creating it."""
     folder = os.path.dirname(text) or "."
     if os.path.isdir(text):

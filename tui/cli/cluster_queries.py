@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import significant_offset_us, to_local_time
 from cluster.api.http_client import HANGS
+from cluster.errors import ErrorText
 from cluster.facts import (
     ClockCompared,
     Fact,
@@ -31,8 +32,8 @@ from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
-from tui.sources.live import has_usable_http_address, is_forwarded
-from tui.sources.routed import own_route_findings
+from tui.sources.live import has_usable_http_address, is_port_forwarded
+from tui.sources.routed import check_route_to_members
 from tui.view.model import OBSERVER, ClusterView
 
 RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
@@ -52,35 +53,35 @@ Answer = TypeVar("Answer")
 def fetch_cluster_view(
     send: RequestSender,
     address: str,
-    no_response: type[Exception],
+    error_type: type[Exception],
     retry: RequestSender | None = None,
 ) -> ViewAndTime:
     """Query every node, and return the cluster view and the time at which it was taken.
 
-    `no_response` is the exception that `send` raises if there is no response. It propagates only if the
+    `error_type` is the exception that `send` raises if there is no response. It propagates only if the
     node at `address` doesn't respond. The view is empty if the server at `address` is not a node.
     If `retry` is given, it is used to retry unreachable nodes, with a longer timeout, before they
     are reported.
     """
-    snapshots, silent = _fetch_snapshots(send, address, no_response)
+    snapshots, silent = _snapshots_and_missing(send, address, error_type)
     failing: dict[Address, WindowTried] = {}
     silent = [claim for claim in silent if has_usable_http_address(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
-    errors = _query_members(_health_check_error, send, down, no_response)
+    errors = _query_members(_health_check_error, send, down, error_type)
     stuck = [WindowTried(claim.name, HANGS) for claim, error in errors if error == HANGS]
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
-        errors = _query_members(_health_check_error, retry, missing, no_response)
+        errors = _query_members(_health_check_error, retry, missing, error_type)
         failing = {c.http_address: WindowTried(c.name, error) for c, error in errors if error}
         # The earlier snapshots are stale after the retries.
-        snapshots, _ = _fetch_snapshots(send, address, no_response, failing)
+        snapshots, _ = _snapshots_and_missing(send, address, error_type, failing)
     clock_offsets = [
         ClockCompared(snapshot.fact.node, snapshot.ahead_us)
         for snapshot in snapshots
         if snapshot.ahead_us
     ]
-    route = _route_findings(snapshots, failing.values())
+    route = _diagnose_route(snapshots, failing.values())
     at = now()
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
@@ -91,8 +92,8 @@ def fetch_cluster_view(
     return fold(ClusterView(), facts), at
 
 
-def _route_findings(
-    snapshots: Sequence[_Snapshot], failing: Iterable[WindowTried]
+def _diagnose_route(
+    snapshots: Sequence[_Snapshot], failed_probes: Iterable[WindowTried]
 ) -> list[ServiceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
@@ -101,33 +102,33 @@ def _route_findings(
     members = [member.claim for member in reports[0].members]
     tunnel, read = current_tunnel(), {report.name for report in reports}
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
-        read |= {tried.subject for tried in failing}
-    findings = own_route_findings(tunnel, members, read)
+        read |= {tried.subject for tried in failed_probes}
+    findings = check_route_to_members(tunnel, members, read)
     return [ServiceObserved(findings, 0)] if findings else []
 
 
-def _fetch_snapshots(
+def _snapshots_and_missing(
     send: RequestSender,
     address: str,
-    no_response: type[Exception],
-    without: Collection[Address] = (),
+    error_type: type[Exception],
+    excluded: Collection[Address] = (),
 ) -> tuple[list[_Snapshot], list[Claim]]:
-    """Fetch a snapshot from every node except those at the addresses in `without`. Return the
+    """Fetch a snapshot from every node except those at the addresses in `excluded`. Return the
     snapshots and the members that did not respond.
     """
     first = _fetch_snapshot(send, address)
     if first is None or not isinstance(first.fact.payload, SnapshotTaken):
         return [first] if first is not None else [], []
-    forwarded = is_forwarded(address, first.fact.payload.http_address)
+    forwarded = is_port_forwarded(address, first.fact.payload.http_address)
     claims = [
-        claim for claim in _other_members(first.fact.payload) if claim.http_address not in without
+        claim for claim in _other_members(first.fact.payload) if claim.http_address not in excluded
     ]
-    snapshots = _query_members(_fetch_snapshot, send, claims, no_response)
+    snapshots = _query_members(_fetch_snapshot, send, claims, error_type)
     missing = [claim for claim, snapshot in snapshots if snapshot is None and not forwarded]
     return [first, *(snapshot for _, snapshot in snapshots if snapshot is not None)], missing
 
 
-def _health_check_error(send: RequestSender, address: str) -> str:
+def _health_check_error(send: RequestSender, address: str) -> ErrorText:
     """Send a health check to a node, and return how the check failed, such as a refused connection.
 
     The result is empty if the node responds. It is also empty if this machine has no route to the
@@ -154,18 +155,18 @@ class FailureHistory(NamedTuple):
 
 
 def fetch_failure_history(
-    send: RequestSender, address: str, no_response: type[Exception]
+    send: RequestSender, address: str, error_type: type[Exception]
 ) -> FailureHistory | None:
     """Collect the failure history and a snapshot from every node.
 
-    Return None if the server at `address` is not a node. `no_response` is the exception that `send`
+    Return None if the server at `address` is not a node. `error_type` is the exception that `send`
     raises if there is no response.
     """
-    first = _fetch_own_snapshot(send, address)
+    first = _fetch_snapshot_payload(send, address)
     if first is None:
         return None
     own_history = _fetch_history(send, address)
-    peers = _query_members(_fetch_history, send, _other_members(first), no_response)
+    peers = _query_members(_fetch_history, send, _other_members(first), error_type)
     histories = {first.name: own_history} if own_history else {}
     histories |= {claim.name: facts for claim, facts in peers if facts}
     forgotten = {
@@ -182,34 +183,34 @@ def query_each_node(
     query: Callable[[RequestSender, str], Answer],
     send: RequestSender,
     address: str,
-    no_response: type[Exception],
+    error_type: type[Exception],
 ) -> dict[NodeId, Answer | None]:
     """Call `query` with the HTTP address of every member, and return the results by node name.
 
     The result is None for a member that doesn't respond. The mapping is empty if the server at
-    `address` is not a node. `no_response` is the exception that `send` raises if there is no response.
+    `address` is not a node. `error_type` is the exception that `send` raises if there is no response.
     """
-    first = _fetch_own_snapshot(send, address)
+    first = _fetch_snapshot_payload(send, address)
     if first is None:
         return {}
-    peers = _query_members(query, send, _other_members(first), no_response)
+    peers = _query_members(query, send, _other_members(first), error_type)
     return {first.name: query(send, address)} | {claim.name: result for claim, result in peers}
 
 
 def fetch_peer_addresses(send: RequestSender, address: str) -> list[Address]:
     """Return the HTTP addresses of the other members that the node at `address` knows."""
-    first = _fetch_own_snapshot(send, address)
+    first = _fetch_snapshot_payload(send, address)
     return [] if first is None else [claim.http_address for claim in _other_members(first)]
 
 
-def unknown_peers_error(send: RequestSender, address: str, peers: Sequence[str]) -> str:
+def unknown_peers_error(send: RequestSender, address: str, peers: Sequence[str]) -> ErrorText:
     """Check that the node at `address` knows every name in `peers`. Return an error message, or an
     empty string if all names are known.
 
     A fault for a misspelled name would silently have no effect. `/fault` itself accepts any name,
     because the launcher sets faults on a new node before that node has discovered its peers.
     """
-    first = _fetch_own_snapshot(send, address) if peers else None
+    first = _fetch_snapshot_payload(send, address) if peers else None
     if first is None:
         return ""
     node_name = first.name
@@ -241,7 +242,7 @@ def _query_members(
     fetch: Callable[[RequestSender, str], Answer | None],
     send: RequestSender,
     members: Sequence[Claim],
-    no_response: type[Exception],
+    error_type: type[Exception],
 ) -> list[tuple[Claim, Answer | None]]:
     """Call `fetch` with each member's HTTP address concurrently, and pair each member with its
     result. The result is None for a member that doesn't respond.
@@ -250,7 +251,7 @@ def _query_members(
     def try_fetch(address: Address) -> Answer | None:
         try:
             return fetch(send, address)
-        except no_response:
+        except error_type:
             return None
 
     with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:  # The context has the route.
@@ -288,7 +289,7 @@ def _fetch_snapshot(send: RequestSender, address: str) -> _Snapshot | None:
     return _Snapshot(to_local_time([fact], ahead_us)[0], ahead_us)
 
 
-def _fetch_own_snapshot(send: RequestSender, address: str) -> SnapshotTaken | None:
+def _fetch_snapshot_payload(send: RequestSender, address: str) -> SnapshotTaken | None:
     """Fetch a node's own snapshot. Return None if the server at `address` is not a node."""
     snapshot = _fetch_snapshot(send, address)
     payload = snapshot.fact.payload if snapshot is not None else None

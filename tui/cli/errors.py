@@ -6,6 +6,8 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Final, Literal
 
+from cluster.errors import ExitStatus
+
 EXIT_OK: Final = 0
 EXIT_FAILURE: Final = 1
 """Exit status when a command fails or finds the cluster unhealthy."""
@@ -44,7 +46,9 @@ class CommandError(Exception):
     message.
     """
 
-    def __init__(self, message: str, code: int, kind: CommandErrorKind | None = None) -> None:
+    def __init__(
+        self, message: str, code: ExitStatus, kind: CommandErrorKind | None = None
+    ) -> None:
         """Create an error with the exit status `code`. If `kind` is omitted, it is derived from the
         exit status.
         """
@@ -56,7 +60,7 @@ class CommandError(Exception):
 
 
 @contextmanager
-def exit_on_error(exit_status: int, *error_types: type[Exception]) -> Generator[None]:
+def exit_on_error(exit_status: ExitStatus, *error_types: type[Exception]) -> Generator[None]:
     """Convert the given exceptions into a `CommandError` with the same message."""
     try:
         yield

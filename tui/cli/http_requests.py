@@ -7,6 +7,7 @@ from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.errors import (
     EXIT_FAILURE,
@@ -21,8 +22,8 @@ from tui.cli.errors import (
     with_address_errors,
 )
 from tui.cli.output import warn
-from tui.cli.routes import blame_route, route_hint
-from tui.terminal import can_draw
+from tui.cli.routes import add_route_diagnosis, tunnel_advice
+from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
     from cluster.client.errors import ClientError
@@ -75,14 +76,14 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
         client = Client(
             address, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
         )
-    interactive = timeout_s > SHORT_TIMEOUT_S and can_draw(sys.stderr)
+    interactive = timeout_s > SHORT_TIMEOUT_S and is_ansi_terminal(sys.stderr)
     try:
         with client, notify_if_slow(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
         failure = to_command_error(address, error)
         is_unknown = failure.kind == "outcome-unknown"  # That matters more than the reason.
-        raise (failure if is_unknown else blame_route(failure)) from None
+        raise (failure if is_unknown else add_route_diagnosis(failure)) from None
 
 
 def send_request(
@@ -184,15 +185,15 @@ def _no_response_error(
             f"cannot connect to {address}: {reason}. Check that the node is running and that this is "
             "its HTTP address."
         )
-        hint = route_hint("unreachable" if error.kind == "timeout" else error.kind, address)
+        hint = tunnel_advice("unreachable" if error.kind == "timeout" else error.kind, address)
         message = f"{message[:-1]}{hint}."
     return NoAnswerError(message, failure, kind)
 
 
 def send_command(
-    address: str, method: str, path: str, command: object = None, *, proof: str = "done"
+    address: str, method: str, path: str, command: object = None, *, result_field: str = "done"
 ) -> Any:
-    """Send a command to a node, and return one field of the JSON response. `proof` is the name of
+    """Send a command to a node, and return one field of the JSON response. `result_field` is the name of
     that field.
 
     A missing field raises `NotANodeError`, because an unrelated server might also respond with
@@ -204,12 +205,12 @@ def send_command(
         address, method, path, b"" if command is None else json.dumps(command).encode()
     )[2]
     try:
-        return parse_json(body)[proof]
+        return parse_json(body)[result_field]
     except (ValueError, KeyError, TypeError):
         raise NotANodeError(address) from None
 
 
-def check_reachable(address: str) -> tuple[str, ...]:
+def require_reachable_nodes(address: str) -> tuple[str, ...]:
     """Check that the cluster is reachable, and raise `CommandError` if it isn't.
 
     Returns the addresses of the reachable nodes for an external system, and an empty tuple for a
@@ -273,7 +274,9 @@ def cluster_view(address: str) -> ViewAndTime:
         return query_external_view(address)
     from tui.cli.cluster_queries import fetch_cluster_view
 
-    view, now = fetch_cluster_view(request_sender(address), address, CommandError, retry_request)
+    view, now = fetch_cluster_view(
+        make_request_sender(address), address, CommandError, retry_request
+    )
     if not view.nodes:
         raise NotANodeError(address)
     return view, now
@@ -290,15 +293,15 @@ def query_external_view(address: str, *, wait_if_transient: bool = True) -> View
 
     with exit_on_error(EXIT_USAGE, EngineError):
         quiet = nullcontext(lambda: None)
-        with notify_if_slow(address) if can_draw(sys.stderr) else quiet as on_response:
+        with notify_if_slow(address) if is_ansi_terminal(sys.stderr) else quiet as on_response:
             result = run(
                 read_cluster(address, SETTLED_S if wait_if_transient else 0.0, on_response)
             )
-    _require_nodes(address, result)
+    _raise_if_no_nodes(address, result)
     return result.view, result.at
 
 
-def _require_nodes(address: str, result: PollResult) -> None:
+def _raise_if_no_nodes(address: str, result: PollResult) -> None:
     """Raise CommandError if no node of an external system could be read."""
     from tui.engines.registry import without_secrets
 
@@ -315,11 +318,13 @@ def _require_nodes(address: str, result: PollResult) -> None:
     }
     failure = with_address_errors(CommandError(message, EXIT_UNREACHABLE, kind), by_address)
     if result.failure is not None:
-        failure.args = (f"{failure}{route_hint(result.failure.kind, without_secrets(address))}",)
-    raise blame_route(failure)
+        failure.args = (f"{failure}{tunnel_advice(result.failure.kind, without_secrets(address))}",)
+    raise add_route_diagnosis(failure)
 
 
-async def watch_external(address: str, on_view: Callable[[ClusterView, int], None]) -> int:
+async def watch_external_cluster(
+    address: str, on_view: Callable[[ClusterView, int], None]
+) -> ExitStatus:
     """Poll an external system until Ctrl-C, and call `on_view` with the view and the time of each
     poll.
     """
@@ -331,7 +336,7 @@ async def watch_external(address: str, on_view: Callable[[ClusterView, int], Non
     with exit_on_error(EXIT_USAGE, EngineError):
         async with aclosing(watch_cluster(address)) as results:
             async for result in results:
-                _require_nodes(address, result)
+                _raise_if_no_nodes(address, result)
                 on_view(result.view, result.at)
         return EXIT_OK
 
@@ -341,13 +346,13 @@ def query_failure_history(address: str) -> HistoryAndTime:
     from cluster.runtime.clock import now
     from tui.cli.cluster_queries import fetch_failure_history
 
-    result = fetch_failure_history(request_sender(address), address, CommandError)
+    result = fetch_failure_history(make_request_sender(address), address, CommandError)
     if result is None:
         raise NotANodeError(address)
     return result, now()
 
 
-Found = TypeVar("Found")
+QueryResult = TypeVar("QueryResult")
 
 
 class FailoverAddresses:
@@ -363,7 +368,9 @@ class FailoverAddresses:
         known = dict.fromkeys([*self._addresses, *filter(None, addresses)])
         self._addresses = [*known][:FAILOVER_ADDRESSES_MAX]
 
-    def poll(self, query: Callable[[str], Found]) -> Found | CommandError:
+    def query_with_failover(
+        self, query: Callable[[str], QueryResult]
+    ) -> QueryResult | CommandError:
         """Call `query` with each address until a node responds, and return its result.
 
         The address that responded is tried first next time. If no node responds, an error with the
@@ -389,7 +396,7 @@ def retry_request(address: str, *request: Any) -> StatusHeadersBody:
     return send_request(address, *request, timeout_s=RETRY_TIMEOUT_S)
 
 
-def request_sender(address: str) -> RequestSender:
+def make_request_sender(address: str) -> RequestSender:
     """Return a request function that uses a long timeout for `address` and a short timeout for all
     other nodes.
     """

@@ -60,7 +60,7 @@ def page_files() -> dict[str, Path]:
     return {page_name(path.relative_to(docs).as_posix()): path for path in paths}
 
 
-def pages() -> dict[str, Path]:
+def page_files_with_aliases() -> dict[str, Path]:
     """Return a mapping from manual page names, including aliases, to their files."""
     files = page_files()
     return {alias: files[name] for alias, name in ALIASES.items() if name in files} | files

@@ -26,13 +26,13 @@ def search_manual(query: str) -> list[SearchResult]:
     """Return the sections that contain `query`, the best first. If no section contains the phrase,
     return the sections that contain all of its words. A word also matches the start of a longer word.
     """
-    sections = list(_sections())
+    sections = list(_read_sections())
     words = query.split()
     return _search(sections, [" ".join(words)]) or _search(sections, words) if words else []
 
 
 def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[SearchResult]:
-    patterns = [_pattern(each) for each in phrases]
+    patterns = [_phrase_pattern(each) for each in phrases]
     results = []
     for page, heading, text in sections:
         scores = [
@@ -41,17 +41,19 @@ def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[Search
         if all(scores):
             names_page = all(p.search(page.replace("-", " ")) for p in patterns)
             score = sum(scores) + _HEADING_WEIGHT * names_page
-            results.append(SearchResult(page, heading, _excerpt(text, patterns[0]), score))
+            results.append(
+                SearchResult(page, heading, _excerpt_around_match(text, patterns[0]), score)
+            )
     return sorted(results, key=lambda result: -result.score)
 
 
-def _pattern(phrase: str) -> re.Pattern[str]:
+def _phrase_pattern(phrase: str) -> re.Pattern[str]:
     """Return a pattern for `phrase` that ignores case and spacing, so that R+W matches "R + W"."""
     tokens = map(re.escape, re.findall(r"\w+|\S", phrase))
     return re.compile(r"(?<![^\W_])" + " ?".join(tokens), re.IGNORECASE)
 
 
-def _sections() -> Iterator[_PageHeadingText]:
+def _read_sections() -> Iterator[_PageHeadingText]:
     """Yield the page name, the heading and the plain text of each section."""
     for page, path in page_files().items():
         sections: list[list[str]] = [[page]]
@@ -84,7 +86,7 @@ def _plain_text(markdown: str) -> str:
     return " ".join(re.sub(r"<!--.*?-->|\*\*|`", "", text).split())
 
 
-def _excerpt(text: str, pattern: re.Pattern[str]) -> str:
+def _excerpt_around_match(text: str, pattern: re.Pattern[str]) -> str:
     """Return the whole words around the first match, or the start of `text` if it has no match."""
     match = pattern.search(text)
     first, last = match.span() if match else (0, _EXCERPT_CHARACTERS)

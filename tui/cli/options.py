@@ -10,10 +10,16 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import address, parse_replica_count, parse_seconds, port, writable_file
+from tui.cli.argument_types import (
+    address,
+    parse_output_file,
+    parse_replica_count,
+    parse_seconds,
+    port,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.output import print_streaming_line, say
-from tui.cli.parser import Parser, Run
+from tui.cli.parser import CommandHandler, Parser
 from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
 
 if TYPE_CHECKING:
@@ -44,7 +50,9 @@ DURATION_HELP: Final = "Stop after this many seconds (default: run until interru
 PLAIN_HELP: Final = "Print events as plain text instead of opening the dashboard"
 
 
-def add_address(parser: Parser, *, json: bool = False, allow_external: bool = False) -> None:
+def add_address_argument(
+    parser: Parser, *, json: bool = False, allow_external: bool = False
+) -> None:
     """Add the ADDRESS argument to a command's parser. If `json` is true, also add `--json`. If
     `allow_external` is true, the address may refer to an external system, such as Redis.
     """
@@ -59,8 +67,10 @@ def add_at_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:
     parser.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=help_text)
 
 
-def add_duration_option(parser: Parser, text: str = DURATION_HELP) -> None:
-    parser.add_argument("--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=text)
+def add_duration_option(parser: Parser, help_text: str = DURATION_HELP) -> None:
+    parser.add_argument(
+        "--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=help_text
+    )
 
 
 def add_credential_options(parser: Parser) -> None:
@@ -76,7 +86,7 @@ def add_credential_options(parser: Parser) -> None:
         text = ". ".join(f"{scheme}:// addresses: {file.text}" for scheme, file in by.items())
         names = dict.fromkeys((f"--{next(iter(by.values())).query}", f"--{option}"))
         parser.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
-    run: Run = parser.get_default("run")
+    run: CommandHandler = parser.get_default("run")
 
     def run_with_credentials(args: argparse.Namespace) -> int:
         from urllib.parse import quote
@@ -88,7 +98,9 @@ def add_credential_options(parser: Parser) -> None:
             named = (args.address or "").partition("://")[0]
             file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
             if file is None:
-                examples = " and ".join(f"{scheme}://{ENGINES[scheme].where}" for scheme in by)
+                examples = " and ".join(
+                    f"{scheme}://{ENGINES[scheme].short_address_syntax}" for scheme in by
+                )
                 raise CommandError(f"--{option} can be used only with {examples}", EXIT_USAGE)
             joint = "&" if "?" in args.address else "?"
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
@@ -144,7 +156,7 @@ def appearance_from_args(
     are imported during the wait for the terminal's response.
     """
     from tui.cli.settings import settings
-    from tui.terminal import is_light, supports_unicode
+    from tui.terminal import has_light_background, supports_unicode
 
     chosen = settings().choices
     theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
@@ -152,7 +164,11 @@ def appearance_from_args(
     # Textual writes to standard error.
     if query_terminal and glyphs is None and not supports_unicode(sys.__stderr__):
         glyphs = "ascii"
-    if query_terminal and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
+    if (
+        query_terminal
+        and theme is None
+        and has_light_background(os.environ, lambda: import_module("tui.app"))
+    ):
         theme = "light"
     from tui.draw.themes import GLYPHS as SETS
     from tui.draw.themes import MOTION, THEMES
@@ -174,22 +190,25 @@ def add_replicas_option(parser: Parser) -> None:
     )
 
 
-def replicas_from_args(args: argparse.Namespace, nodes: int) -> int | None:
+def replicas_from_args(args: argparse.Namespace, node_count: int) -> int | None:
     """Return the value of `--replicas`. Raise `CommandError` if the cluster can't honour it."""
     if args.replicas is not None and args.architecture not in (None, "masterless"):
         message = (
             f"--replicas applies only to the masterless architecture, not to {args.architecture}"
         )
         raise CommandError(message, EXIT_USAGE)
-    if args.replicas is not None and args.replicas > nodes:
-        message = f"--replicas {args.replicas} needs at least {args.replicas} nodes, but the cluster has {nodes}"
+    if args.replicas is not None and args.replicas > node_count:
+        message = f"--replicas {args.replicas} needs at least {args.replicas} nodes, but the cluster has {node_count}"
         raise CommandError(message, EXIT_USAGE)
     return args.replicas
 
 
 def add_log_option(parser: Parser) -> None:
     parser.add_argument(
-        "--log", type=writable_file, metavar="FILE", help="Also write events to FILE, one per line"
+        "--log",
+        type=parse_output_file,
+        metavar="FILE",
+        help="Also write events to FILE, one per line",
     )
 
 
@@ -204,7 +223,7 @@ def open_log(args: argparse.Namespace) -> LogFile | None:
         raise CommandError(f"{args.log}: {error.strerror or error}", EXIT_USAGE) from None
 
 
-def print_and_log(
+def make_line_printer(
     log: LogFile | None, *, ignore_closed_pipe: bool = False
 ) -> Callable[[str], None]:
     """Return a function that prints a line and also writes it to `log`. By default, a closed output
@@ -241,7 +260,7 @@ def create_browser_page(
     *,
     allow_faults: bool = False,
     simulated: bool = False,
-    recording: str = "",
+    recording_path: str = "",
 ) -> DashboardPage | None:
     """Create the browser version of the dashboard, or return None if `--serve` wasn't given. If
     `allow_faults` is true, viewers with a token can inject faults.
@@ -261,7 +280,7 @@ def create_browser_page(
         can_inject_faults=allow_faults,
         simulated=simulated,
         appearance=appearance_from_args(args, query_terminal=False),
-        recording=recording,
+        recording_path=recording_path,
     )
 
 

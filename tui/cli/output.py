@@ -8,6 +8,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import TextIO
 
+from cluster.errors import ExitStatus
 from tui.cli.errors import EXIT_OK
 from tui.terminal import replace_control_chars
 
@@ -31,7 +32,7 @@ def warn(line: str) -> None:
             print(replace_control_chars(line), file=sys.stderr, flush=True)
 
 
-def show(lines: list[str] | str, *, streaming: bool = False) -> int:
+def print_result(lines: list[str] | str, *, streaming: bool = False) -> ExitStatus:
     """Print lines of text or a JSON document, and return 0. A closed pipe stops the command only if
     `streaming` is true.
     """

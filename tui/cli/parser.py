@@ -1,6 +1,6 @@
 """The argument parser and the registry of commands.
 
-A command module has a function `add(commands)`. For each command, that function calls
+A command module has a function such as `add_kv_command`. For each command, that function calls
 `commands.add(name, run, help)` and adds arguments to the returned parser. `run(args)` returns an
 exit status or raises `CommandError`. To keep `--help` fast, a command module imports heavy modules
 only inside `run`. `masterless.py` lists the command modules.
@@ -12,11 +12,12 @@ import argparse
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import Any, Final, Never
 
+from cluster.errors import ExitStatus
 from cluster.option_parser import OptionParser
 from tui.cli.errors import EXIT_USAGE
 from tui.cli.output import warn
 
-Run = Callable[[argparse.Namespace], int]
+CommandHandler = Callable[[argparse.Namespace], int]
 
 
 def suggest_closest(word: str, candidates: Iterable[str]) -> str:
@@ -87,9 +88,9 @@ class Parser(OptionParser):
             args = [
                 a if "--" in args or any(o.startswith(a) for o in known) else FREE + a for a in args
             ]
-        self._arguments = tuple(_mark_positionals(args))
+        self._arguments = tuple(_escape_positionals(args))
         try:
-            parsed, unknown = self.parse_known_intermixed_args(_mark_positionals(args), namespace)
+            parsed, unknown = self.parse_known_intermixed_args(_escape_positionals(args), namespace)
         finally:
             self._mixes = False
         self._arguments = tuple(unknown)
@@ -101,7 +102,7 @@ class Parser(OptionParser):
         return super()._get_value(action, arg_string.removeprefix(FREE))
 
 
-def _mark_positionals(arguments: list[str]) -> list[str]:
+def _escape_positionals(arguments: list[str]) -> list[str]:
     """Add a marker to each argument after `--`, so that it isn't mistaken for an option.
 
     The marker is needed because argparse parses in two passes and drops the `--` after the first. A
@@ -127,7 +128,7 @@ class Commands:
             title="commands", metavar="COMMAND", required=True, parser_class=Parser
         )
 
-    def add(self, name: str, run: Run | None, text: str) -> Parser:
+    def add(self, name: str, run: CommandHandler | None, text: str) -> Parser:
         """Register a subcommand with the help `text`, and return its parser. `run` is None if it
         has subcommands of its own.
         """
@@ -139,7 +140,7 @@ class Commands:
         return parser
 
 
-def run_async(coroutine: Coroutine[Any, Any, int]) -> int:
+def run_async(coroutine: Coroutine[Any, Any, int]) -> ExitStatus:
     from cluster.runtime.process import run
 
     return run(coroutine)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.runtime.node_log import BoundedLogFile
-from tui.cli.text.layout import clock
+from tui.cli.text.layout import format_time
 from tui.cli.text.status import NUMBERS
 from tui.sources.live import now_us
 from tui.status.health.verdict import verdict
@@ -35,9 +35,9 @@ class PlainLog:
         """Print the events that are new since the previous call, and the verdict if it has changed."""
         for event in view.events:
             if event not in self._shown:
-                self._say(f"{clock(event.at)}  {log_source_label(event.node)}  {event.text}")
+                self._say(f"{format_time(event.at)}  {log_source_label(event.node)}  {event.text}")
         self._shown = frozenset(view.events)
-        text = verdict(view, now).whole
+        text = verdict(view, now).full_text
         template = NUMBERS.sub("N", text)
         if template != self._template or (
             text != self._verdict and now >= self._verdict_at + NUMBERS_PERIOD_US
@@ -45,7 +45,7 @@ class PlainLog:
             self._template = template
             self._verdict = text
             self._verdict_at = now
-            self._say(f"{clock(now)}  --  {text}")
+            self._say(f"{format_time(now)}  --  {text}")
 
 
 PERIOD_S: Final = 0.25
@@ -60,7 +60,7 @@ class LogFile:
         self._lines = PlainLog(self.write)
         self._last = 0
 
-    def observe(self, view: ClusterView) -> None:
+    def log_new_events(self, view: ClusterView) -> None:
         if now_us() - self._last >= PERIOD_S * 1e6:
             self._last = now_us()
             self._lines.print_new_events(view, max(self._last, view.at))

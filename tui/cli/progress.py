@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Final
 
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 BAR: Final = 30
 """Width of the progress bar, in characters."""
@@ -16,7 +16,7 @@ class ProgressBar:
 
     def __init__(self, unit: str) -> None:
         self._unit = unit
-        self._is_terminal = can_draw(sys.stderr)
+        self._is_terminal = is_ansi_terminal(sys.stderr)
         self._is_visible = False
 
     def show(self, done: int, total: int, label: str) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Final
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import ConfiguredAddress
 from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError, exit_on_error
 
@@ -15,7 +16,9 @@ LOGIN_MIN_S: Final = 3.0
 """Seconds that a route may take to open even if `--wait` is shorter."""
 
 
-def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.Namespace) -> int:
+def run_with_tunnel(
+    run: Callable[[argparse.Namespace], int], args: argparse.Namespace
+) -> ExitStatus:
     """Run any command with the route from its options, or else from the cluster that it names."""
     stored = next((v for v in vars(args).values() if isinstance(v, ConfiguredAddress)), None)
     via, maps = getattr(args, "via", None), getattr(args, "maps", None)
@@ -23,7 +26,7 @@ def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.N
         via, maps = stored.via if via is None else via, maps or stored.maps
     if via is None and not maps:
         return run(args)
-    from tui.routes.opening import entry_address, open_route
+    from tui.routes.opening import open_route, resolve_seed_address
     from tui.routes.options import parse_route
 
     with exit_on_error(EXIT_USAGE, ValueError):
@@ -35,28 +38,28 @@ def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.N
             args.wait = max(0.0, wait_s - (monotonic() - began_at))
         # A command that changes one node has no `--via`, and must not get an arbitrary pod.
         if hasattr(args, "via") and args.address and "://" not in args.address:
-            args.address = entry_address(args.address)
+            args.address = resolve_seed_address(args.address)
         return run(args)
 
 
-def blame_route(error: CommandError) -> CommandError:
+def add_route_diagnosis(error: CommandError) -> CommandError:
     """Return the error to report when no node responded, considering that a route might be why."""
     from cluster.client.routing import current_route
 
     if current_route() is None or error.code != EXIT_UNREACHABLE:
         return error
-    from tui.routes.findings import route_failure, with_doubt
+    from tui.routes.findings import append_tunnel_warning, route_failure
     from tui.routes.opening import current_tunnel
 
     if tunnel := current_tunnel():
-        tunnel.check().result()
+        tunnel.check_health().result()
         if reason := route_failure(tunnel):
             return CommandError(reason, EXIT_UNREACHABLE, "route-failed")
-        error.args = (with_doubt(str(error), tunnel),)
+        error.args = (append_tunnel_warning(str(error), tunnel),)
     return error
 
 
-def route_hint(failure_kind: str, address: str) -> str:
+def tunnel_advice(failure_kind: str, address: str) -> str:
     """Return a sentence to append if a route might help with a failed direct connection."""
     from cluster.client.routing import current_route
 

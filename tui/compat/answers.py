@@ -12,26 +12,30 @@ from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.compat.clauses import NONE, as_clauses
-from tui.status.health.checks import check_failing_operations, disks_reject_phrase, lost_disks
-from tui.status.health.incidents import accusations, audit_preceded_recovery
+from tui.status.health.checks import (
+    check_failing_operations,
+    failing_disks_text,
+    nodes_with_lost_data,
+)
+from tui.status.health.incidents import loss_check_preceded_recovery, suspicions_text
 from tui.status.health.masters import describe_replica_layout
 from tui.status.health.secrets import find_secret_mismatch
-from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.agreement import Agreement, member_agreement
 from tui.status.state.coverage import (
     NodeState,
     ReplicaShortfall,
     common_ring,
+    is_serving,
+    masters_without_replica,
     node_states,
     refuses_writes,
-    serves,
-    without_replica,
     worst_replica_shortfall,
 )
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
-from tui.status.text.finding_text import mid_sentence
-from tui.view.format import StatusLine, counted, joined, listed, share_of_keys
+from tui.status.text.finding_text import uncapitalize
+from tui.view.format import StatusLine, counted, format_ring_share, join_spaced, joined
 from tui.view.model import ClusterView
 
 NOT_NOTICED: Final = "the others have not noticed yet"
@@ -39,7 +43,7 @@ NOT_NOTICED: Final = "the others have not noticed yet"
 
 def everybody(view: ClusterView, now: int) -> StatusLine:
     """Report whether all nodes are up."""
-    judged = agreement(view, now)
+    judged = member_agreement(view, now)
     states = {n: s for n, s in node_states(view, now).items() if s.word != "left"}
     if not judged.observers:
         starting = any(state.word == "starting" for state in states.values())
@@ -51,7 +55,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         if not state.healthy and not state.cut_off and not judged.suspicions.get(name)
     }
     if secret := find_secret_mismatch(view, judged, now):
-        return StatusLine(f"No: {secret.clause.text}", "bad", f"No: {secret.what}")
+        return StatusLine(f"No: {secret.status_line.text}", "bad", f"No: {secret.description}")
     if judged.network_groups:
         return _split(judged, away)
     missed = next((t for t in view.troubles if t.code == "member-away"), None)
@@ -73,7 +77,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         ((name, state),) = away.items()
         return _one_away(view, name, state)
     if all(state.word == "refusing" for state in away.values()):
-        return StatusLine(f"Yes, but {disks_reject_phrase([*away])} writes.", "warn")
+        return StatusLine(f"Yes, but {failing_disks_text([*away])} writes.", "warn")
     new = [name for name, state in away.items() if state.word in ("joining", "starting")]
     if len(new) == len(away):
         verb = "is" if len(new) == 1 else "are"
@@ -98,7 +102,7 @@ def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
             "bad",
             summary,
         )
-    apart = " and ".join(listed(list(side), 4) for side in judged.network_groups)
+    apart = " and ".join(join_spaced(list(side), 4) for side in judged.network_groups)
     return StatusLine(
         f"No, the cluster is split: {apart} cannot reach each other{rest}.",
         "bad",
@@ -109,7 +113,7 @@ def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
 def _all_run(view: ClusterView, judged: Agreement) -> StatusLine:
     """Describe a cluster whose nodes are all up, although some suspect each other."""
     brief = "Yes, but not all of them reach each other"
-    return StatusLine(f"Yes, all of them run, but {accusations(view, judged)}.", "warn", brief)
+    return StatusLine(f"Yes, all of them run, but {suspicions_text(view, judged)}.", "warn", brief)
 
 
 def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
@@ -144,7 +148,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
                 f"No, {name} is paused; {unnoticed}.", "warn", f"No, {name} is paused"
             )
         case "refusing":
-            return StatusLine(f"Yes, but {disks_reject_phrase([name])} writes.", "warn")
+            return StatusLine(f"Yes, but {failing_disks_text([name])} writes.", "warn")
         case "joining" | "starting":
             return StatusLine(f"Almost: {name} is joining.", "plain")
         case "silent" if view.nodes[name].mute:
@@ -159,7 +163,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
 
 def data_safe(view: ClusterView, now: int) -> StatusLine:
     """Report whether any data is lost, at risk or unreachable."""
-    judged = agreement(view, now)
+    judged = member_agreement(view, now)
     if lost := _lost(view, now):
         return lost
     if missing := unavailable_reason(view, "ring"):
@@ -174,7 +178,9 @@ def data_safe(view: ClusterView, now: int) -> StatusLine:
     if refusing and (lacking is None or lacking.have > 1):
         one = len(refusing) == 1
         disks = (
-            f"the disk of {refusing[0]} takes" if one else f"the disks of {listed(refusing)} take"
+            f"the disk of {refusing[0]} takes"
+            if one
+            else f"the disks of {join_spaced(refusing)} take"
         )
         summary = f"Yes, but {disks} no new writes"
         return StatusLine(f"{summary}.", "warn", summary)
@@ -190,7 +196,7 @@ def _short_of_copies(
     where = " on one side" if judged.network_groups else ""
     one = count == 1 and not ring.slots
     verb = "has" if one else "have"
-    some = share_of_keys(ring, count)
+    some = format_ring_share(ring, count)
     if have == 0 and _unserved_partitions(view, judged, ring) == count:
         text = f"Out of reach: replicas keep {some} and do not serve {'it' if one else 'them'}"
         return StatusLine(f"{text}.", "bad", f"Replicas keep {some}, not served")
@@ -213,17 +219,17 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     load = view.load
     if load is not None and load.unreadable > 0:
         what = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
-        if not audit_preceded_recovery(view):
+        if not loss_check_preceded_recovery(view):
             return StatusLine(f"No: {what} are lost.", "bad")
         return StatusLine(f"Not known: {what} could not be read yet.", "warn")
-    if names := lost_disks(view, now):
+    if names := nodes_with_lost_data(view, now):
         summary = f"Not known: keys may have gone with the old disks of {joined(names)}"
         return StatusLine(f"{summary}.", "bad", summary)
     if apart := next((t for t in view.troubles if t.code == "data-diverges"), None):
         return StatusLine(f"No: {apart.impact}.", "bad")
     lost = next((trouble for trouble in view.troubles if trouble.code == "data-lost"), None)
     if lost is not None:
-        return StatusLine(f"No: {mid_sentence(lost.impact, view.nodes)}.", "bad")
+        return StatusLine(f"No: {uncapitalize(lost.impact, view.nodes)}.", "bad")
     return None
 
 
@@ -232,7 +238,7 @@ def _unserved_partitions(view: ClusterView, judged: Agreement, ring: RingTable) 
     if not ring.led:
         return 0
     nodes = [view.nodes.get(name) for name in ring.members]
-    up = [node is not None and serves(node, judged) for node in nodes]
+    up = [node is not None and is_serving(node, judged) for node in nodes]
     filling = [frozenset(node.filling_partitions) if node else frozenset[int]() for node in nodes]
     return sum(
         bool(owners)
@@ -266,13 +272,13 @@ def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: i
         summary = f"Yes, but {joined([*pending])} still {verb} {count}, kept by others"
         return StatusLine(f"{summary}.", "warn", summary)
     if failed := check_failing_operations(view, judged, now):
-        summary = f"Yes, but {mid_sentence(as_clauses(failed).short, view.nodes)}"
+        summary = f"Yes, but {uncapitalize(as_clauses(failed).short, view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
     if alarm := next((trouble for trouble in view.troubles if trouble.alarm), None):
         risk = alarm.code in ("copies-missing", "no-spare")
-        summary = f"{'At risk:' if risk else 'Yes, but'} {mid_sentence(alarm.impact.removeprefix(STILL_SERVING_PREFIX), view.nodes)}"
+        summary = f"{'At risk:' if risk else 'Yes, but'} {uncapitalize(alarm.impact.removeprefix(STILL_SERVING_PREFIX), view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
-    if alone := without_replica(ring):
+    if alone := masters_without_replica(ring):
         summary = f"Yes, but {joined(alone)} {'has' if len(alone) == 1 else 'have'} no replica"
         return StatusLine(f"{summary}.", "warn", summary)
     return StatusLine(f"Yes, every key has all its {n} copies.", "good")
@@ -287,5 +293,5 @@ def _with_master(view: ClusterView, now: int) -> StatusLine:
     if len(both) > 1 and architecture_of(view) == "failover":
         text = f"At risk: {joined(both)} both accept writes, and one of them will lose its own."
         return StatusLine(text, "bad", "At risk: one of two masters will lose its writes")
-    clause = as_clauses(describe_replica_layout(view, now, agreement(view, now))) or NONE
+    clause = as_clauses(describe_replica_layout(view, now, member_agreement(view, now))) or NONE
     return StatusLine(clause.text, "plain", clause.short)

@@ -12,12 +12,12 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.details.next_steps import full_finding_text
 from tui.status.health.checks import check_failing_operations, check_key_availability
-from tui.status.health.refusals import add_refusals
+from tui.status.health.refusals import add_rejected_request_findings
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
-from tui.status.health.statements import long_text, present, short_text, statement
+from tui.status.health.statements import drop_none, info_finding, long_text, short_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.text.finding_text import describe_within_width
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.text.finding_text import fitted_text_and_is_complete
 from tui.view.format import Tone, duration
 from tui.view.model import ClusterView
 
@@ -101,16 +101,16 @@ def _as_finding(clause: Clause) -> Finding:
     # A clause has no code, so those releases recognized this statement by its text.
     is_replica_count = clause.text.startswith("Every key has ")
     code = "replicas-available" if is_replica_count else "recovery-progress"
-    return statement(code, clause.text.removesuffix("."), clause.short)
+    return info_finding(code, clause.text.removesuffix("."), clause.short)
 
 
 @extending_clauses
 def with_refusals(
     view: ClusterView, now: int, tone: Tone, line: list[Finding]
 ) -> tuple[Tone, list[Finding]]:
-    judged = agreement(view, now)
+    judged = member_agreement(view, now)
     failing = check_failing_operations(view, judged, now), check_key_availability(view, judged, now)
-    return add_refusals(view, now, tone, line, present(*failing))
+    return add_rejected_request_findings(view, now, tone, line, drop_none(*failing))
 
 
 def secrets_clause(view: ClusterView, judged: Agreement, now: int) -> Clause | None:
@@ -120,6 +120,6 @@ def secrets_clause(view: ClusterView, judged: Agreement, now: int) -> Clause | N
 
 def trouble_clause(view: ClusterView, now: int, trouble: Finding) -> Clause:
     age = duration(now - trouble.since) if 0 < trouble.since < now - 1_000_000 else ""
-    text, _ = describe_within_width(trouble, TEXT_MAX - 1, view.nodes, age)
-    short, _ = describe_within_width(trouble, SHORT_MAX, view.nodes, brief=True)
+    text, _ = fitted_text_and_is_complete(trouble, TEXT_MAX - 1, view.nodes, age)
+    short, _ = fitted_text_and_is_complete(trouble, SHORT_MAX, view.nodes, brief=True)
     return Clause(f"{text}.", short)

@@ -14,10 +14,13 @@ from tui.dashboard.pointer import LinkNavigator
 MOVED: Final = {
     "state": "selection appearance say=show_notice",
     "feed": "view facts playback live_time clockwork=simulation",
-    "keys": "inspector operations followed_key follow_key submit mark_operation",
+    "keys": "inspector operations followed_key follow_key=track_key submit=submit_operation "
+    "mark_operation",
     "pointer": "press_schedule=select_schedule",
-    "shortcuts": "select move_in_time explain inject_fault open_command_line find_key save_recording "
-    "replay_failure show_page_addresses copy_chosen=copy_selection save_picture=save_screenshot "
+    "shortcuts": "select=handle_navigation move_in_time=control_playback explain=open_glossary "
+    "inject_fault open_command_line find_key=open_key_search save_recording replay_failure "
+    "show_page_addresses=show_browser_urls "
+    "copy_chosen=copy_selection save_picture=save_screenshot "
     "copy_selection save_screenshot host",
 }
 """The members that each controller has taken over, as `name` or `old=new`."""
@@ -71,7 +74,7 @@ def with_moved_members(app_class: type) -> type:
 
 def pointer_for_app(self: LinkNavigator, app: Any = None, *, driven: Any = None) -> None:
     app = app or driven
-    LinkNavigator.__init__(self, app.state, app.feed, app.keys, app.compare, app.do)
+    LinkNavigator.__init__(self, app.state, app.feed, app.keys, app.compare, app.perform_action)
 
 
 def command_line_for_app(self: CommandLine, app: Any = None, *, driven: Any = None) -> None:

@@ -6,21 +6,21 @@ from collections.abc import Callable
 from typing import Any
 
 from cluster.compat.signatures import stand_in
-from cluster.values.faults import ORDERS, FaultOrder
+from cluster.values.faults import ORDERS, FaultCommand
 from cluster.values.members import NodeId
 from tui.commands import InjectFault, ShowNode
 from tui.dashboard.actions import FaultInjector, FaultQueue
 from tui.view.model import ClusterView
 
 
-def _on_node(order: FaultOrder) -> Callable[..., Any]:
+def _on_node(order: FaultCommand) -> Callable[..., Any]:
     async def method(self: FaultInjector, name: NodeId) -> str:
         return await self.inject(order, name)
 
     return method
 
 
-def _on_cluster(order: FaultOrder) -> Callable[..., Any]:
+def _on_cluster(order: FaultCommand) -> Callable[..., Any]:
     async def method(self: FaultInjector) -> str:
         return await self.inject(order)
 
@@ -39,7 +39,7 @@ async def partition(self: FaultInjector, side: tuple[NodeId, ...]) -> str:
     return await self.inject("partition", *side)
 
 
-async def act(self: FaultInjector, verb: FaultOrder, name: str = "") -> str:
+async def act(self: FaultInjector, verb: FaultCommand, name: str = "") -> str:
     return await self.inject(verb, *(NodeId(node) for node in name.split(",") if node))
 
 
@@ -57,15 +57,15 @@ class SimHands:
 
 
 def queue_cut(self: FaultQueue, a: NodeId, b: NodeId) -> None:
-    self.do("cut", ClusterView(), a, b)
+    self.submit_fault("cut", ClusterView(), a, b)
 
 
 def queue_partition(self: FaultQueue, side: tuple[NodeId, ...]) -> None:
-    self.do("partition", ClusterView(), *side)
+    self.submit_fault("partition", ClusterView(), *side)
 
 
 def queue_heal(self: FaultQueue) -> None:
-    self.do("heal", ClusterView())
+    self.submit_fault("heal", ClusterView())
 
 
 def queue_do(current: Callable[..., None]) -> Callable[..., None]:
@@ -81,7 +81,7 @@ def queue_do(current: Callable[..., None]) -> Callable[..., None]:
     return wrapper
 
 
-def _command(order: FaultOrder, create: Callable[..., InjectFault], *fields: str) -> Any:
+def _command(order: FaultCommand, create: Callable[..., InjectFault], *fields: str) -> Any:
     return stand_in(InjectFault, create, lambda command: command.order == order, fields)
 
 

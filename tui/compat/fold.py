@@ -15,7 +15,7 @@ from cluster.values.members import NodeId
 from tui.fold import log_lines
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact
-from tui.status.text.event_log import slots_phrase
+from tui.status.text.event_log import describe_slot_change
 from tui.view.format import Phrase
 from tui.view.model import Belief, ClusterView, NodeView
 
@@ -39,7 +39,7 @@ def of_reigns(payload: Any, node: NodeId) -> Any:
 
 def of_places(payload: Any, before: Any, node: NodeId) -> Any:
     if isinstance(payload, facts.RingChanged) and payload.ring.led:
-        return slots_phrase(before, payload.ring, node)
+        return describe_slot_change(before, payload.ring, node)
     return of_reigns(payload, node)
 
 
@@ -75,9 +75,9 @@ def spoken(fact: Fact, old: Any, book: Any, audit: tuple[int, int]) -> Any:
 def attend_masters(court: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Any:
     draft, payload = ViewDraft(ClusterView(nodes=dict(nodes), court=court)), fact.payload
     if isinstance(payload, facts.WritesDiscarded):
-        draft.writes_discarded(fact, payload)
+        draft.on_writes_discarded(fact, payload)
     elif isinstance(payload, facts.WorkloadCounted):
-        draft.workload_counted(fact, payload)
+        draft.on_workload_counted(fact, payload)
     elif type(payload) in MASTER_FACTS:
         draft.update_masters(fact, payload)
     return draft.masters
@@ -86,13 +86,13 @@ def attend_masters(court: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> 
 def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> None:
     payload = fact.payload
     if isinstance(payload, facts.SnapshotTaken):
-        self.snapshot_taken(fact, payload)
+        self.on_snapshot(fact, payload)
     elif isinstance(payload, facts.FaultInjected) and payload.kind == "kill":
         self.on_node_failed(payload.subject, "killed", fact.at, nodes)
     elif isinstance(payload, facts.ProcessObserved) and payload.state == "gone":
         self.on_node_failed(payload.subject, "gone", fact.at, nodes)
     elif isinstance(payload, facts.MemberChanged):
-        self.member_changed(fact, payload.claim, nodes, fact.at)
+        self.on_member_changed(fact, payload.claim, nodes, fact.at)
 
 
 def attend(self: ViewDraft, fact: Fact) -> None:
@@ -118,15 +118,15 @@ def rate_of(load: facts.WorkloadCounted) -> float:
 
 def gather(self: Any, fact: Fact, payload: object, *, told_whole: bool) -> None:
     if not told_whole:
-        self.gather(fact, payload)
+        self.add_event(fact, payload)
 
 
 def retold(self: Any, old: object, new: object) -> Any:
-    return self.retold(old, new, describe_fact)
+    return self.stale_and_new_lines(old, new, describe_fact)
 
 
 def done(self: ViewDraft) -> ClusterView:
-    return self.done(describe_fact)
+    return self.build_view(describe_fact)
 
 
 def window_closed(self: ViewDraft, subject: NodeId) -> None:
@@ -149,7 +149,7 @@ def speak(self: ViewDraft, fact: Fact, old: Any) -> None:
 
 def miss(self: ViewDraft, fact: Fact, payload: facts.FactsLost) -> None:
     speak(self, fact, None)
-    self.facts_lost(fact, payload)
+    self.on_facts_lost(fact, payload)
 
 
 def mark_fault(self: ViewDraft, fact: Fact, payload: Any) -> None:

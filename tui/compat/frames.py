@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tui.draw.frame import CONTROL_REPLACEMENTS, Cells, Frame, Ink, ink_index
+from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, OverlayCells, intern_style
 from tui.view.text_width import is_narrow, to_cells
 
 
@@ -15,24 +15,24 @@ class Overlay(Frame):
         super().__init__(0, 0)
         self.width = width
         self.height = height
-        self.cells: Cells = {}
+        self.cells: OverlayCells = {}
 
     def text(
         self, x: int, y: int, text: str, fg: str = "", *, bg: str = "", bold: bool = False
     ) -> int:
-        ink = ink_index(Ink(fg, bg, bold))
+        ink = intern_style(CellStyle(fg, bg, bold))
         cells = text if is_narrow(text) else to_cells(text.translate(CONTROL_REPLACEMENTS))
         for column, char in enumerate(cells, start=x):
-            self.put(column, y, char, ink)
+            self.set_cell(column, y, char, ink)
         return x + len(cells)
 
-    def put(self, x: int, y: int, char: str, ink: int) -> None:
+    def set_cell(self, x: int, y: int, char: str, style: int) -> None:
         if 0 <= x < self.width and 0 <= y < self.height:
-            self.cells[y, x] = char, ink
+            self.cells[y, x] = char, style
 
-    def vertical(self, x: int, y: int, height: int, char: str, ink: int) -> None:
+    def vertical_line(self, x: int, y: int, height: int, char: str, style: int) -> None:
         for row in range(y, y + height):
-            self.put(x, row, char, ink)
+            self.set_cell(x, row, char, style)
 
 
 class PixelRaster:
@@ -61,10 +61,10 @@ class PixelRaster:
                 lower = self.roles[top + width + x]
                 if upper == lower:
                     if upper:
-                        frame.put(x0 + x, y0 + row, "█", ink_index(Ink(upper)))
+                        frame.set_cell(x0 + x, y0 + row, "█", intern_style(CellStyle(upper)))
                 elif not lower:
-                    frame.put(x0 + x, y0 + row, "▀", ink_index(Ink(upper)))
+                    frame.set_cell(x0 + x, y0 + row, "▀", intern_style(CellStyle(upper)))
                 elif not upper:
-                    frame.put(x0 + x, y0 + row, "▄", ink_index(Ink(lower)))
+                    frame.set_cell(x0 + x, y0 + row, "▄", intern_style(CellStyle(lower)))
                 else:
-                    frame.put(x0 + x, y0 + row, "▀", ink_index(Ink(upper, lower)))
+                    frame.set_cell(x0 + x, y0 + row, "▀", intern_style(CellStyle(upper, lower)))

@@ -12,11 +12,11 @@ from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.compat.tables import RENAMED
 from cluster.facts import OperationStarted
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, ink_at, ink_index
+from tui.draw.frame import Frame, intern_style, style_by_id
 from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.keys import Key, footer_label
-from tui.scene import Scene, clock, node_colour_index
+from tui.scene import Scene, format_clock, node_colour_index
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
 from tui.status.state.coverage import common_ring
 from tui.status.stories.trace_index import TraceIndex
@@ -95,7 +95,7 @@ def edit_prompt(text: str, key: str, character: str | None) -> tuple[str | None,
 
 
 def some_key(trace: Any) -> str:
-    payloads = (fact.payload for fact in TraceIndex(trace).operations())
+    payloads = (fact.payload for fact in TraceIndex(trace).operation_starts())
     keys = (payload.key for payload in payloads if isinstance(payload, OperationStarted))
     return next((key for key in keys if key and not key.endswith("…")), "")
 
@@ -179,8 +179,8 @@ def highlight_row(frame: Frame, y: int) -> None:
     """Give a whole row the background of a selected row."""
     row = frame.inks[y]
     for x, index in enumerate(row):
-        ink = ink_at(index)
-        row[x] = ink_index(ink._replace(bg="selected.bg"))
+        ink = style_by_id(index)
+        row[x] = intern_style(ink._replace(bg="selected.bg"))
 
 
 def paint_rule(frame: Frame, y: int, scene: Scene) -> None:
@@ -204,9 +204,9 @@ def paint_event(
     if fact is not None and (fact.at, fact.node) == (line.at, line.node):
         frame.text(x, y, " " * width, bg="selected.bg")
         frame.text(x - 2, y, SETS[scene.glyphs].here, "notice", bold=True)
-    when = clock(scene, line.at, 3)
+    when = format_clock(scene, line.at, 3)
     end = frame.text(x, y, when[3:] if brief else when, "faint")
-    frame.hit(x, y, end - x, 1, link_for_event_line(scene, line))
+    frame.add_hitbox(x, y, end - x, 1, link_for_event_line(scene, line))
     end += 2
     label = log_source_label(line.node)
     if text_width(label) > name_width:

@@ -14,7 +14,7 @@ from cluster.facts import (
 from cluster.runtime.clock import now as now_us
 from cluster.values.members import Address, NodeId
 from tui.fold.fold import fold
-from tui.sources.live import LiveSource, NodeConnection, Now
+from tui.sources.live import ClockUs, LiveSource, NodeConnection
 from tui.sources.polled import SETTLED_S, read_cluster, watch_cluster
 from tui.view.model import ClusterView
 
@@ -36,7 +36,7 @@ async def take_cluster_snapshot(
     *,
     timeout_s: float = 2.0,
     needs_metrics: bool = True,
-    now: Now = now_us,
+    now: ClockUs = now_us,
 ) -> ClusterSnapshot:
     """Connect to every node once, and return a view built from the nodes' snapshots.
 
@@ -50,7 +50,7 @@ async def take_cluster_snapshot(
     source.start()
     try:
         while (remaining_s := deadline - asyncio.get_running_loop().time()) > 0:
-            await source.wait(min(remaining_s, 0.1))
+            await source.wait_for_facts(min(remaining_s, 0.1))
             facts = source.drain()
             view = fold(view, facts)
             pulsed |= {fact.node for fact in facts if isinstance(fact.payload, PulseReported)}

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.snapshot import EngineInfo, ReportedFigure
-from cluster.values.versions import Context, CopyShown
+from cluster.values.versions import Context, ReplicaJson
 from tui.status.details.next_steps import required_action_texts
 from tui.view.model import ClusterView
 
 
-def replica_version(held: CopyShown) -> tuple[Context, frozenset[tuple[str, int]]]:
+def replica_version(held: ReplicaJson) -> tuple[Context, frozenset[tuple[str, int]]]:
     """Return the version of a key on one replica: its causal context, and the (actor, counter) ID
     of each stored value.
     """

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultOrder, describe_link
+from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultCommand, describe_link
 from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.state import DashboardState
@@ -48,7 +48,7 @@ InjectionCall = Callable[[], Awaitable[Notice]]
 class FaultInjector(Protocol):
     """Injects faults into a cluster, and reverts them."""
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> Notice:
         """Inject a fault, and return a message in the past tense that describes it. Raises
         LabError.
 
@@ -90,7 +90,7 @@ class FaultQueue:
         """Number of faults in progress that browser viewers requested."""
 
     @property
-    def busy(self) -> bool:
+    def is_injecting(self) -> bool:
         """Whether a fault is being injected. The progress notice stays visible until the injection
         finishes.
         """
@@ -101,15 +101,15 @@ class FaultQueue:
         """Whether the next key press confirms or cancels a fault."""
         return self._unconfirmed is not None
 
-    def handle_confirmation(self, key: str) -> bool:
+    def try_answer_confirmation(self, pressed_key: str) -> bool:
         """Treat a key press as the answer to a pending confirmation. `y` confirms the fault, and
         any other key cancels it. Return False if no confirmation was pending.
         """
         unconfirmed, self._unconfirmed = self._unconfirmed, None
         if unconfirmed is None:
             return False
-        if key in ("y", "Y"):
-            self._start(*unconfirmed)
+        if pressed_key in ("y", "Y"):
+            self._start_injection(*unconfirmed)
         else:
             self._show_notice(CANCELLED)
         return True
@@ -128,7 +128,9 @@ class FaultQueue:
             return self.injector
         return None
 
-    def do(self, order: FaultOrder, view: ClusterView, *nodes: NodeId, amount: int = 0) -> None:
+    def submit_fault(
+        self, order: FaultCommand, view: ClusterView, *nodes: NodeId, amount: int = 0
+    ) -> None:
         """Inject a fault into `nodes`. `amount` is the percentage for `lose` or the delay for
         `slow`.
         """
@@ -137,7 +139,7 @@ class FaultQueue:
             return
         if order in ("undo", "reconnect"):
             notice = "Undoing the last action…" if order == "undo" else "Healing all links…"
-            self._start(notice, lambda: injector.inject(order))
+            self._start_injection(notice, lambda: injector.inject(order))
             return
         fault = BY_ORDER[order]
         has_amount = fault.takes in ("share", "node and time")
@@ -151,11 +153,11 @@ class FaultQueue:
             self._show_notice(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
         else:
             targets = nodes if fault.takes != "nothing" else ()
-            self._begin(
+            self._confirm_or_inject(
                 _progress_notice(fault, view, targets), lambda: injector.inject(order, *targets)
             )
 
-    def _begin(self, notice: str, action: InjectionCall) -> None:
+    def _confirm_or_inject(self, notice: str, action: InjectionCall) -> None:
         """Start injecting a fault. If the dashboard didn't start the cluster, ask the user for
         confirmation first.
         """
@@ -166,9 +168,9 @@ class FaultQueue:
                 f"Press y to confirm, or any other key to cancel: {notice.rstrip('…')}"
             )
         else:
-            self._start(notice, action)
+            self._start_injection(notice, action)
 
-    def _start(self, notice: str, action: InjectionCall) -> None:
+    def _start_injection(self, notice: str, action: InjectionCall) -> None:
         self._show_notice(notice)
         task = asyncio.create_task(self._run_injection(notice, action))
         self._tasks.add(task)
@@ -190,7 +192,9 @@ class FaultQueue:
             except LabError as error:
                 self._show_notice(str(error))
 
-    async def inject_from_browser(self, inject: Callable[[FaultInjector], Awaitable[str]]) -> str:
+    async def inject_from_browser(
+        self, inject: Callable[[FaultInjector], Awaitable[str]]
+    ) -> Notice:
         """Inject a fault that a user requested from the browser. The request shares a queue with
         faults from the terminal. Raises LabError if it fails.
         """
@@ -215,20 +219,22 @@ class FaultQueue:
             await self.injector.stop()
 
 
-def create_fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> FaultQueue:
+def create_fault_queue(
+    state: DashboardState, feed: FactFeed, *, needs_confirmation: bool
+) -> FaultQueue:
     """Return a queue that reports to a dashboard. If the user has rewound the display, the result of
     a fault also explains how to return to the live view.
     """
 
     def report(result: str) -> None:
         past = f"{result.rstrip('.')}. The display shows the past; press L to return to live."
-        state.show_notice(result if feed.playback.following else past)
+        state.show_notice(result if feed.playback.is_following_live else past)
 
     return FaultQueue(
         state.show_notice,
         report,
-        needs_confirmation=confirm,
-        shows_past=lambda: not feed.playback.following,
+        needs_confirmation=needs_confirmation,
+        shows_past=lambda: not feed.playback.is_following_live,
     )
 
 

@@ -21,6 +21,7 @@ from textual.binding import Binding, BindingType
 from textual.events import Key, Paste
 from textual.screen import Screen
 
+from cluster.config import TimeUs
 from tui.dashboard.actions import DISCONNECTING, FaultInjector, create_fault_queue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.compare_player import CompareController
@@ -29,13 +30,18 @@ from tui.dashboard.feed import (
     FactSink,
     FactSource,
     FinalState,
-    Now,
     SimulationClock,
+    ViewClock,
     live_time_us,
 )
 from tui.dashboard.frame_widget import Backdrop, FrameView
 from tui.dashboard.key_controls import KeyControls
-from tui.dashboard.options import DEFAULT_OPTIONS, DashboardOptions, LessonList, startup_progress
+from tui.dashboard.options import (
+    DEFAULT_OPTIONS,
+    DashboardOptions,
+    LessonList,
+    startup_progress_text,
+)
 from tui.dashboard.pacing import TICK_US, FramePacer, precompute_charts, schedule_tick
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import Saver
@@ -53,7 +59,7 @@ from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.node_log import paint_node_log
-from tui.screens.sheets.start import paint_start
+from tui.screens.sheets.start import paint_startup_screen
 from tui.status.stories.story_selection import EMPTY_SELECTION
 from tui.view.model import ClusterView
 from tui.view.stepping import CHOICE_TARGET
@@ -63,7 +69,7 @@ SWITCH: Final = -1
 SMALLEST: Final = (40, 12)
 
 
-Begin = Callable[[FactSink], Awaitable[tuple[FactSource, FaultInjector | None]]]
+SourceFactory = Callable[[FactSink], Awaitable[tuple[FactSource, FaultInjector | None]]]
 """Called once after the first frame. It imports and creates the source, but doesn't start it."""
 
 
@@ -78,10 +84,10 @@ class MasterlessApp(App[int]):
 
     def __init__(
         self,
-        begin: Begin,
+        begin: SourceFactory,
         options: DashboardOptions = DEFAULT_OPTIONS,
         *,
-        now: Now = live_time_us,
+        now: ViewClock = live_time_us,
         clockwork: SimulationClock | None = None,
         environ: Mapping[str, str] = os.environ,
         timeline: FactTimeline | None = None,
@@ -96,17 +102,19 @@ class MasterlessApp(App[int]):
         self.state = state = DashboardState(Selection(screen=options.screen), appearance)
         self.feed = feed = FactFeed(now, clockwork, timeline)
         self.keys = keys = KeyControls(state, feed, options)
-        self.faults = faults = create_fault_queue(state, feed, confirm=options.inspected_cluster)
+        self.faults = faults = create_fault_queue(
+            state, feed, needs_confirmation=options.inspected_cluster
+        )
         self.steps = StepControls(state, feed, keys, options.steps)
-        self.steps.on_undo = lambda view: self.reset_history(view, until=view.at)
+        self.steps.on_undo = lambda view: self.reset_history(view, keep_marks_until=view.at)
         self.compare = CompareController(state.request_repaint, state.show_notice)
-        self.pointer = LinkNavigator(state, feed, keys, self.compare, self.do)
+        self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
         self._widget = FrameView(appearance)
         self._saver = Saver(state.show_notice)
         self.shortcuts = Shortcuts(
             self, options, state, feed, keys, faults, self.pointer, self.command_line, self.compare,
-            self._saver, self._widget.screenshot,
+            self._saver, self._widget.screenshot_svg,
         )  # fmt: skip
         self._pacer = FramePacer(state, feed, options.on_view)
         self._lesson_list: LessonList | None = None
@@ -132,7 +140,7 @@ class MasterlessApp(App[int]):
         schedule_tick(self._run_tick, asyncio.get_running_loop().time())
         self.call_after_refresh(start_source)
 
-    def _run_tick(self, due: float) -> None:
+    def _run_tick(self, due_s: float) -> None:
         if self._exit or not self.is_running:
             return
         try:
@@ -140,13 +148,13 @@ class MasterlessApp(App[int]):
         except Exception as error:
             self._handle_exception(error)
         else:
-            schedule_tick(self._run_tick, due)
+            schedule_tick(self._run_tick, due_s)
 
     async def _run_fact_source(self) -> None:
         try:
             source, self.faults.injector = await self._begin(self.feed.facts.append)
             if self.options.greeting:
-                self.state.announce(self.options.greeting)
+                self.state.queue_notice(self.options.greeting)
             await source.run(self.feed.facts.append)
         except Exception as error:
             self.failure = error
@@ -156,9 +164,11 @@ class MasterlessApp(App[int]):
 
     def tick(self) -> None:
         """Apply newly arrived facts to the view, and repaint if the frame might have changed."""
-        self.steps.sync()
-        self._pacer.advance()
-        if not (self.faults.busy or self.faults.awaits_confirmation or self.keys.operations.busy):
+        self.steps.sync_with_simulator()
+        self._pacer.advance_view_and_playback()
+        if not (
+            self.faults.is_injecting or self.faults.awaits_confirmation or self.keys.operations.busy
+        ):
             self.state.expire_notice()
         wait_us = self._pacer.time_to_next_frame_us()
         if wait_us <= 0:
@@ -181,10 +191,10 @@ class MasterlessApp(App[int]):
             self.keys.inspector.update_polling(scene, tab_open=self.state.selection.screen == "key")
             if scene.inspection is not self.keys.inspector.seen:
                 scene = replace(scene, inspection=self.keys.inspector.seen)
-            self._widget.show(self.pointer.paint(self.frame(scene, width, height), scene))
+            self._widget.show(self.pointer.paint_overlay(self.frame(scene, width, height), scene))
 
     def scene(self, now: int) -> Scene:
-        view, shown = self.feed.playback.moment(self.feed.view, now)
+        view, shown = self.feed.playback.displayed_view_and_time(self.feed.view, now)
         if self._final_state is not None:
             view, shown = self._final_state.view, self._final_state.now
         selection, appearance = self.state.selection, self.state.appearance
@@ -202,7 +212,7 @@ class MasterlessApp(App[int]):
             can_inject_faults=self.faults.injector is not None,
             is_browser_viewer=self.options.remote,
             foreign=self.options.inspected_cluster,
-            frozen=not self.feed.playback.following,
+            frozen=not self.feed.playback.is_following_live,
             live=not self.feed.ended and any(node.connected for node in view.nodes.values()),
             notice=self.state.notice,
             motion=appearance.motion,
@@ -212,10 +222,10 @@ class MasterlessApp(App[int]):
             source=self.options.title,
             simulated=self.feed.simulation.state() if self.feed.simulation is not None else None,
             compare=self.compare.state,
-            line=self.feed.playback.line(now) if has_history else None,
-            filter=self.command_line.filter,
+            line=self.feed.playback.status(now) if has_history else None,
+            filter=self.command_line.filter_text,
             scroll=selection.scroll,
-            typing=self.command_line.line or self.keys.inspector.line,
+            typing=self.command_line.input_line or self.keys.inspector.prompt_line,
             followed_key=self.keys.followed_key,
             writable=self.keys.operations.store is not None,
             operation=self.keys.operations.latest,
@@ -243,8 +253,8 @@ class MasterlessApp(App[int]):
                 frame.text(0, y, line)
             return frame
         if not is_drawable(scene.view):
-            stage = startup_progress(self.options, scene.view)
-            return paint_start(scene, width, height, stage, self.options.starting_nodes)
+            stage = startup_progress_text(self.options, scene.view)
+            return paint_startup_screen(scene, width, height, stage, self.options.starting_nodes)
         screen = self.state.selection.screen
         frame = paint_screen(screen, scene, width, height)
         if self._lesson_list is not None and not self.state.closing:
@@ -267,16 +277,16 @@ class MasterlessApp(App[int]):
         """
         if action == "tutorial" and not self.options.tutorial:
             action = "turn"  # Without a tutorial, `t` is the same as `T`.
-        self.do(resolve_action(action, self.state.selection.screen))
+        self.perform_action(resolve_action(action, self.state.selection.screen))
         self.state.dirty = True
         if self._pacer.frame_age_us >= TICK_US:
             # A key that is held down repaints at most once per tick.
             self.paint(self.feed.live_time())
 
-    def do(self, action: Action) -> None:
+    def perform_action(self, action: Action) -> None:
         """Perform the action of a shortcut, a click or a command."""
         if self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
-            if self.state.closing or not self.steps.press(action):
+            if self.state.closing or not self.steps.try_handle_action(action):
                 self.shortcuts.perform(action)
         elif action in ("back", "tutorial"):
             self._lesson_list = None
@@ -285,12 +295,14 @@ class MasterlessApp(App[int]):
         else:
             self._lesson_list.handle_action(action)
 
-    def reset_history(self, view: ClusterView | None = None, *, until: int = 0) -> None:
+    def reset_history(
+        self, view: ClusterView | None = None, *, keep_marks_until: TimeUs = 0
+    ) -> None:
         """Clear the timeline when the source restarts, either from the beginning or from `view`."""
         self.keys.operations.cancel()
         self.state.selection = replace(self.state.selection, look=EMPTY_SELECTION)
-        self.feed.reset(view or ClusterView(), until)
-        self.pointer.forget()
+        self.feed.reset(view or ClusterView(), keep_marks_until)
+        self.pointer.clear_history()
         self.state.dirty = True
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:  # noqa: ARG002
@@ -298,16 +310,16 @@ class MasterlessApp(App[int]):
         return not (self._is_prompt_open() or self.faults.awaits_confirmation)
 
     def _is_prompt_open(self) -> bool:
-        return self.command_line.line is not None or self.keys.inspector.is_prompt_open
+        return self.command_line.input_line is not None or self.keys.inspector.is_prompt_open
 
     def on_key(self, event: Key) -> None:
         """Pass a key press to the open prompt or confirmation."""
-        if self.faults.handle_confirmation(event.key):
+        if self.faults.try_answer_confirmation(event.key):
             return
         if event.key == "ctrl+c" and self._is_prompt_open():
             self.leave()
-        if self.command_line.line is not None:
-            self.command_line.key(event.key, event.character)
+        if self.command_line.input_line is not None:
+            self.command_line.handle_key(event.key, event.character)
             self.state.dirty = True
         elif self.keys.inspector.is_prompt_open:
             entered = self.keys.inspector.seen.typing if event.key in ENTERS else ""
@@ -330,12 +342,12 @@ class MasterlessApp(App[int]):
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
         if not self._mouse_enabled():
             return
-        if self._lesson_list is not None and self._lesson_list.handle_click(message.hit.target):
+        if self._lesson_list is not None and self._lesson_list.try_handle_click(message.hit.target):
             self.switch_program()
         elif isinstance(target := message.hit.target, str) and target.startswith(CHOICE_TARGET):
-            self.steps.select(int(target.removeprefix(CHOICE_TARGET)))
+            self.steps.select_message_or_timer(int(target.removeprefix(CHOICE_TARGET)))
         else:
-            self.pointer.click(message.hit, message.x)
+            self.pointer.handle_click(message.hit, message.x)
 
     def on_frame_view_turned(self, message: FrameView.Turned) -> None:
         if self._mouse_enabled():
@@ -345,7 +357,7 @@ class MasterlessApp(App[int]):
         """Return whether the mouse is enabled. It is disabled in a prompt and during shutdown."""
         self.state.dirty = True
         typing = self._is_prompt_open()
-        return not (typing or self.state.closing or self.faults.handle_confirmation(""))
+        return not (typing or self.state.closing or self.faults.try_answer_confirmation(""))
 
     def on_frame_view_resized(self) -> None:
         """Paint at the new size at once, not at the next tick."""
@@ -372,13 +384,13 @@ class MasterlessApp(App[int]):
         owns_faults = self.faults.injector is not None and not self.options.remote
         self.state.show_notice(self.faults.exit_notice if owns_faults else DISCONNECTING)
         self.state.closing = True
-        self._final_state = FinalState(*self.feed.displayed_moment())
+        self._final_state = FinalState(*self.feed.shown_view_and_time())
         self._leaving = asyncio.create_task(self._stop_and_exit(), name="leave")
 
     async def _stop_and_exit(self) -> None:
         if self._source is not None:
             self._source.cancel()
-        await self._saver.finish()
+        await self._saver.wait_until_saved()
         await self.compare.stop()
         await self.steps.stop()
         await self.keys.inspector.stop()

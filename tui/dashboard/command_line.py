@@ -37,6 +37,7 @@ from tui.draw.themes import AppearanceOptions
 from tui.keys import BY_ACTION
 from tui.line_editor import LINE_MAX, LineEditor, TypedLine
 from tui.names import Action
+from tui.recording.playback import Notice
 from tui.view.key_operation import Quorums, truncate_label
 
 TOO_LONG: Final = f"Nothing was sent, because the input exceeded {LINE_MAX} characters."
@@ -49,7 +50,7 @@ class CommandHost(Protocol):
 
     steps: StepControls
 
-    def do(self, action: Action) -> None: ...
+    def perform_action(self, action: Action) -> None: ...
     def change_appearance(self, options: AppearanceOptions) -> None: ...
 
 
@@ -91,7 +92,7 @@ class CommandLine:
         """Whether input was dropped because the line is full."""
 
     @property
-    def line(self) -> TypedLine | None:
+    def input_line(self) -> TypedLine | None:
         line = self._editor.line
         if self._prompt.line is not None:
             key = truncate_label(self._write_key)
@@ -103,12 +104,12 @@ class CommandLine:
         return line
 
     @property
-    def filter(self) -> str:
+    def filter_text(self) -> str:
         """The active filter, including one that the user is still typing."""
-        line = self.line
+        line = self.input_line
         return line.text if line is not None and line.kind == "/" else self._state.selection.filter
 
-    def open(self, action: Action) -> None:
+    def open_prompt(self, action: Action) -> None:
         """Open the input line for the shortcut that was pressed. For a filter, the line starts with
         the current filter text.
         """
@@ -120,23 +121,23 @@ class CommandLine:
         elif action == "command":
             self._editor.open(":")
         elif action == "mark":
-            self._mark_time = self._feed.displayed_moment()[1]
+            self._mark_time = self._feed.shown_view_and_time()[1]
             self._editor.open(":", "mark ")  # verbatim
         else:
             self._editor.open("/", self._state.selection.filter)
 
-    def key(self, key: str, character: str | None) -> None:
+    def handle_key(self, key: str, character: str | None) -> None:
         self._flag_if_too_long(character or "")
         if self._prompt.line is not None:
-            if (answer := self._prompt.key(key, character)) is not None:
+            if (answer := self._prompt.handle_key(key, character)) is not None:
                 self._submit_prompt(answer.text)
         else:
-            self._edit_command(key, character)
-        if self.line is None or len(self.line.text) < LINE_MAX:
+            self._handle_editor_key(key, character)
+        if self.input_line is None or len(self.input_line.text) < LINE_MAX:
             self._truncated = False
 
     def _flag_if_too_long(self, text: str) -> None:
-        if (line := self.line) is not None:
+        if (line := self.input_line) is not None:
             self._truncated |= len(line.text) + sum(map(str.isprintable, text)) > LINE_MAX
 
     def _submit_prompt(self, text: str) -> None:
@@ -151,14 +152,14 @@ class CommandLine:
             self._write_key = text.strip()
             self._prompt.open(":")
 
-    def _edit_command(self, key: str, character: str | None) -> None:
-        before = self.line
-        entered = self._editor.key(key, character)
+    def _handle_editor_key(self, key: str, character: str | None) -> None:
+        before = self.input_line
+        entered = self._editor.handle_key(key, character)
         if entered is not None and entered.kind == ":":
             self.run_command(entered.text)
         elif entered is not None:
             self._set_filter(entered.text.strip())
-        elif self.line is None and before is not None and before.kind == "/":
+        elif self.input_line is None and before is not None and before.kind == "/":
             self._set_filter("")
 
     def paste(self, text: str) -> None:
@@ -170,21 +171,21 @@ class CommandLine:
         """Run a command, or show why it is invalid."""
         if not line.strip():
             return
-        acting = self._faults.busy or self._faults.awaits_confirmation
+        acting = self._faults.is_injecting or self._faults.awaits_confirmation
         if self._last_notice and not acting and self._state.notice == self._last_notice:
             # The previous command's notice must not look like this command's result.
             self._state.show_notice("")
         try:
             if self._truncated:
                 raise InvalidCommandError(TOO_LONG)
-            self._execute(parse_command(line, self._feed.displayed_moment()[0]))
+            self._execute(parse_command(line, self._feed.shown_view_and_time()[0]))
         except InvalidCommandError as error:
             self._state.show_notice(str(error))
         self._last_notice = self._state.notice
 
     def _completions(self, line: str) -> tuple[str, ...]:
         own = self._faults.injector is not None
-        view, can_step = self._feed.displayed_moment()[0], self._host.steps.source is not None
+        view, can_step = self._feed.shown_view_and_time()[0], self._host.steps.source is not None
         return completions(line, view, can_inject_faults=own, can_step=can_step)
 
     def _set_filter(self, text: str) -> None:
@@ -193,9 +194,9 @@ class CommandLine:
     def _execute(self, command: ParsedCommand) -> None:
         match command:
             case PressKey(action):
-                self._press(action)
+                self._run_shortcut(action)
             case InjectFault(order, nodes, amount):
-                self._faults.do(order, self._feed.view, *nodes, amount=amount)
+                self._faults.submit_fault(order, self._feed.view, *nodes, amount=amount)
             case ShowNode() | ShowRoom() | ExplainTerm():
                 self._state.selection = _selection_after(command, self._state.selection)
             case ShowKey() | PutKey() | GetKey() | Quorums():
@@ -209,7 +210,7 @@ class CommandLine:
             case SetFilter(text):
                 self._set_filter(text)
             case MarkMoment(word):
-                _, displayed_us = self._feed.displayed_moment()
+                _, displayed_us = self._feed.shown_view_and_time()
                 at = displayed_us if self._mark_time is None else self._mark_time
                 self._state.show_notice(self._feed.playback.add_mark(at, word))
             case AppearanceOptions():
@@ -226,24 +227,24 @@ class CommandLine:
             self._state.selection = open_screen(self._state.selection, "key")
             self._keys.track_key(command.key)
 
-    def _seek_to_time_of_day(self, second: float) -> None:
+    def _seek_to_time_of_day(self, second_of_day: float) -> None:
         now = self._feed.live_time()
-        time_us = latest_time_of_day_us(second, now, self._state.zone_us)
+        time_us = latest_time_of_day_us(second_of_day, now, self._state.zone_us)
         if notice := self._feed.playback.seek(time_us, now):
             self._state.show_notice(notice)
 
-    def _press(self, action: Action) -> None:
+    def _run_shortcut(self, action: Action) -> None:
         """Run the action of a keyboard shortcut. If the shortcut belongs to the Messages tab,
         switch to that tab first.
         """
         if BY_ACTION[action].screens[0] == "flow" and self._state.selection.screen != "flow":
             self._state.selection = replace(self._state.selection, screen="flow", help=False)
-        self._host.do(action)
+        self._host.perform_action(action)
 
-    def _set_speed(self, speed: float) -> str:
+    def _set_speed(self, speed: float) -> Notice:
         """Set the simulation speed if a live simulation is displayed. Otherwise, set the playback
         speed.
         """
-        if self._feed.simulation is not None and self._feed.playback.following:
+        if self._feed.simulation is not None and self._feed.playback.is_following_live:
             return self._feed.simulation.turn(speed)
         return self._feed.playback.set_speed(speed, self._feed.live_time())

@@ -45,26 +45,26 @@ class CompareController:
         self._show_notice = show_notice
         self._task: asyncio.Task[None] | None = None
 
-    def select_schedule(self, name: str) -> bool:
+    def try_select_schedule(self, name: str) -> bool:
         """Select the fault schedule for the comparison. Return False if no schedule has this name."""
         schedule = next((known for known in SCHEDULES if known == name), None)
         if schedule is not None:
             self.state = replace(self.state, chosen=schedule)
         return schedule is not None
 
-    def press(self, action: Action) -> bool:
+    def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut on the Compare tab. Return False if the tab doesn't use it."""
         if action in ("next_node", "previous_node"):
             self.state = select_adjacent_schedule(self.state, 1 if action == "next_node" else -1)
         elif action == "run":
-            self._run()
-        elif BY_ACTION[action].fault:
+            self._start_comparison()
+        elif BY_ACTION[action].injects_fault:
             self._show_notice(NO_FAULTS_HERE)
         else:
             return False
         return True
 
-    def _run(self) -> None:
+    def _start_comparison(self) -> None:
         if self._task is not None:
             self._show_notice(f"Wait until {self.state.playing} has finished.")
             return

@@ -8,16 +8,17 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
+from cluster.config import TimeUs
 from cluster.facts import Fact
 from cluster.runtime import clock
 from tui.fold.fold import fold
 from tui.names import Action
-from tui.recording.playback import TimelineView
+from tui.recording.playback import Notice, TimelineView
 from tui.recording.timeline import FactTimeline
 from tui.status.state.observed import live_view_time
 from tui.view.model import ClusterView, Simulated
 
-Now = Callable[[ClusterView], int]
+ViewClock = Callable[[ClusterView], int]
 """Returns the time to display for a view, in microseconds."""
 
 
@@ -32,17 +33,17 @@ class SimulationClock(Protocol):
     """Controls the time of a simulation. A real cluster has no such clock."""
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         """The simulated time, in microseconds."""
         ...
 
     def state(self) -> Simulated: ...
 
-    def turn(self, speed: float) -> str:
+    def turn(self, speed: float) -> Notice:
         """Set the simulation speed, and return a message for the user."""
         ...
 
-    def press(self, action: Action, displayed_us: int) -> str | None:
+    def press(self, action: Action, displayed_us: int) -> Notice | None:
         """Handle a keyboard shortcut that controls the simulation. `displayed_us` is the simulated time on
         the screen. Return a message for the user, or None for an unrelated shortcut.
         """
@@ -87,7 +88,7 @@ class FactFeed:
     """Queues the facts of a source, folds them into the live view, and adds them to the timeline."""
 
     def __init__(
-        self, now: Now, simulation: SimulationClock | None, timeline: FactTimeline | None
+        self, now: ViewClock, simulation: SimulationClock | None, timeline: FactTimeline | None
     ) -> None:
         self.facts: deque[Fact] = deque()
         self.view = ClusterView()
@@ -97,26 +98,28 @@ class FactFeed:
         """Whether the source has delivered its last fact."""
         self._now = now
 
-    def live_time(self) -> int:
+    def live_time(self) -> TimeUs:
         """Return the current time of the live view, in microseconds."""
         return self._now(self.view)
 
-    def displayed_moment(self) -> tuple[ClusterView, int]:
+    def shown_view_and_time(self) -> tuple[ClusterView, int]:
         """Return the view that is shown, and its time."""
-        return self.playback.moment(self.view, self.live_time())
+        return self.playback.displayed_view_and_time(self.view, self.live_time())
 
     def apply_facts_until(self, deadline_us: int) -> None:
         """Apply queued facts to the live view until the queue is empty or the deadline passes."""
         while self.facts and clock.now() < deadline_us:
             batch = [self.facts.popleft() for _ in range(min(len(self.facts), FACTS_AT_ONCE))]
             self.view = fold(self.view, batch)
-            self.playback.observe(batch, self.view, self.live_time())
+            self.playback.append_facts(batch, self.view, self.live_time())
 
-    def reset(self, view: ClusterView, until: int) -> None:
-        """Start a new timeline at `view`. Marks of the user's reads and writes up to the time `until`
+    def reset(self, view: ClusterView, keep_marks_until: TimeUs) -> None:
+        """Start a new timeline at `view`. Marks of the user's reads and writes up to the time `keep_marks_until`
         are kept, because those operations will be replayed.
         """
         marks = self.playback.timeline.marks
-        kept = [m for m in marks if m.kind == "user" or (m.kind == KEY_MARK and m.t <= until)]
+        kept = [
+            m for m in marks if m.kind == "user" or (m.kind == KEY_MARK and m.t <= keep_marks_until)
+        ]
         self.facts.clear()
         self.view, self.playback = view, TimelineView(initial_view=view, kept_marks=kept)

@@ -28,7 +28,7 @@ from textual.screen import Screen
 from textual.strip import Strip
 from textual.widget import Widget
 
-from tui.draw.frame import Cells, ClickRegion, Frame
+from tui.draw.frame import ClickRegion, Frame, OverlayCells
 from tui.draw.themes import Appearance, Theme
 from tui.glyphs import ascii_only
 from tui.view.text_width import is_narrow, one_char_per_cell
@@ -36,7 +36,7 @@ from tui.view.text_width import is_narrow, one_char_per_cell
 RESET: Final = "\x1b[0m"
 
 
-class InkCodes(dict[int, str]):
+class AnsiStyleCache(dict[int, str]):
     """A cache that maps each cell style ("ink") to its terminal escape sequence, which is computed
     on first use.
     """
@@ -45,13 +45,13 @@ class InkCodes(dict[int, str]):
         super().__init__()
         self._theme = theme
 
-    def __missing__(self, ink: int) -> str:
-        style = self._theme.style(ink)
+    def __missing__(self, style_id: int) -> str:
+        style = self._theme.style(style_id)
         if self._theme.depth == "none":
             style = style.without_color
         code = Strip.render_ansi(style, ColorSystem.TRUECOLOR)
-        self[ink] = f"\x1b[0;{code}m" if code else RESET
-        return self[ink]
+        self[style_id] = f"\x1b[0;{code}m" if code else RESET
+        return self[style_id]
 
 
 class Row(Strip):
@@ -109,7 +109,7 @@ class FrameView(Widget):
     def __init__(self, appearance: Appearance) -> None:
         super().__init__()
         self._appearance, self._theme = appearance, appearance.theme
-        self._codes = InkCodes(self._theme)
+        self._codes = AnsiStyleCache(self._theme)
         self._frame = Frame(0, 0)
         self._rows: list[Strip] = []
         self._changed: dict[int, set[int]] = {}
@@ -138,24 +138,24 @@ class FrameView(Widget):
             for y in compress(count(), map(ne, old_rows, rows)):
                 columns = compress(count(), map(ne, old_rows[y], rows[y]))
                 changed.setdefault(y, set()).update(columns)
-        self._write(changed)
+        self._write_changed_cells(changed)
 
-    def move(self, cells: Cells) -> None:
+    def update_cells(self, cells: OverlayCells) -> None:
         """Update the cells of the displayed frame that belong to an animation. The rest of the
         frame stays unchanged.
         """
         changed: dict[int, set[int]] = {}
-        for y, x in self._frame.move(cells):
+        for y, x in self._frame.swap_overlay_and_list_changes(cells):
             changed.setdefault(y, set()).add(x)
-        self._write(changed)
+        self._write_changed_cells(changed)
 
-    def _write(self, changed: dict[int, set[int]]) -> None:
+    def _write_changed_cells(self, columns_by_row: dict[int, set[int]]) -> None:
         """Write the changed columns of each row to the terminal."""
-        self.rows_changed += len(changed)
-        for y, columns in changed.items():
+        self.rows_changed += len(columns_by_row)
+        for y, columns in columns_by_row.items():
             self._strips.pop(y, None)
             self._changed.setdefault(y, set()).update(columns)
-        if not changed or not self.is_attached:
+        if not columns_by_row or not self.is_attached:
             return
         app, screen = self.app, self.screen
         if screen is app.screen and self.outer_size == (self._frame.width, self._frame.height):
@@ -172,11 +172,11 @@ class FrameView(Widget):
 
     def set_appearance(self, appearance: Appearance) -> None:
         self._appearance, self._theme = appearance, appearance.theme
-        self._codes = InkCodes(self._theme)
+        self._codes = AnsiStyleCache(self._theme)
         self._strips.clear()
         self._repaint()
 
-    def screenshot(self, title: str) -> str:
+    def screenshot_svg(self, title: str) -> str:
         """Return the screen as an SVG image."""
         self.styled = True
         svg = self.app.export_screenshot(title=title)
@@ -204,7 +204,7 @@ class FrameView(Widget):
         for y, columns in changed.items():
             chars, inks = "".join(frame.chars[y]), frame.inks[y]
             if self._is_ascii:
-                chars = ascii_only(one_char_per_cell(frame.row(y)))
+                chars = ascii_only(one_char_per_cell(frame.row_cells(y)))
             elif len(chars) != frame.width or not is_narrow(chars):
                 # A change to one half of a wide character also changes the other half.
                 parts += f"\x1b[{y + 1}H", self._render_row(y)
@@ -224,7 +224,7 @@ class FrameView(Widget):
     # --- Styled segments ---------------------------------------------------------------------------
 
     def _row_cells(self, y: int) -> Sequence[str]:
-        cells = self._frame.row(y)
+        cells = self._frame.row_cells(y)
         return ascii_only(one_char_per_cell(cells)) if self._is_ascii else cells
 
     @property

@@ -14,14 +14,19 @@ from tui.dashboard.feed import (
     FactFeed,
 )
 from tui.dashboard.key_inspector import KeyInspector
-from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node, validation_error
+from tui.dashboard.key_operations import (
+    READ_ONLY,
+    KeyOperations,
+    choose_coordinator,
+    validation_error,
+)
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
 from tui.status.stories.story_selection import update_saved_traces
 from tui.status.text.quorums import quorum_error, quorum_rule
-from tui.view.key_operation import KeyOperation, Quorums, describe_operation, mark_label
+from tui.view.key_operation import KeyOperation, Quorums, describe_operation, timeline_label
 
 LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
 
@@ -61,17 +66,17 @@ class KeyControls:
                 self.track_key(key)
             self._state.show_notice(READ_ONLY if kind == "put" else LOOKUP_ONLY)
             return
-        if kind == "put" and not self._feed.playback.following:
+        if kind == "put" and not self._feed.playback.is_following_live:
             self._state.show_notice(SHOWING_PAST)
             return
         now = self._feed.live_time()
-        node = choose_node(self._feed.view, now, key, self._state.selection.selected)
+        node = choose_coordinator(self._feed.view, now, key, self._state.selection.selected)
         r, w = self.quorums.r, self.quorums.w
         operation = KeyOperation(kind, key, value, node or NOBODY, now, r=r, w=w)
         if problem := validation_error(operation) or ("" if node else "no node is running"):
             self._state.show_notice(f"Nothing was sent, because {problem}.")
             return
-        self._feed.playback.press("live", now)
+        self._feed.playback.apply_command("live", now)
         self.track_key(key)
         self.operations.start(operation, self._feed.view)
 
@@ -83,26 +88,28 @@ class KeyControls:
             notice += " Press d to step through its messages."
         elif self._feed.simulation is not None and self._feed.simulation.state().paused:
             notice += " The simulation is paused; press space to resume it."
-        if not self.operations.stepping or not self._state.shows_steps:
+        if not self.operations.stepping or not self._state.is_step_tab_open:
             self._state.show_notice(notice)
 
-    def record_simulated(self, operation: KeyOperation) -> KeyOperation:
+    def record_simulated_operation(self, operation: KeyOperation) -> KeyOperation:
         """Record a simulation's read or write. In a replay, its facts haven't been folded yet."""
         self._feed.apply_facts_until(sys.maxsize)
-        return self.operations.record(operation, self._feed.view)
+        return self.operations.add_to_history(operation, self._feed.view)
 
     def mark_operation(self, operation: KeyOperation) -> None:
         """Put a finished operation on the timeline."""
         if (buffer := self._feed.playback.buffer) is not None:
-            buffer.mark(RecordedMark(operation.at, mark_label(operation), KEY_MARK, buffer.count))
+            buffer.mark(
+                RecordedMark(operation.at, timeline_label(operation), KEY_MARK, buffer.count)
+            )
 
     def save_message_traces(self, now: int) -> None:
         """Save the messages that nodes exchanged during the user's reads and writes and during node
         failures. The user can then still view those messages after the trace buffer has discarded
         them.
         """
-        view, shown = self._feed.playback.moment(self._feed.view, now)
-        simulation = self._feed.simulation if self._feed.playback.following else None
+        view, shown = self._feed.playback.displayed_view_and_time(self._feed.view, now)
+        simulation = self._feed.simulation if self._feed.playback.is_following_live else None
         speed = simulation.state().speed if simulation else None
         selection = self._state.selection
         trace = update_saved_traces(selection.look, view, shown, self.followed_key, speed)

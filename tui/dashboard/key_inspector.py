@@ -18,10 +18,14 @@ from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import CopyShown
+from cluster.values.versions import ReplicaJson
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
-from tui.status.details.key_detail import locate_key, query_unavailable_reason, used_keys
+from tui.status.details.key_detail import (
+    key_hash_partition_owners,
+    query_unavailable_reason,
+    recently_used_keys,
+)
 from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
@@ -43,7 +47,7 @@ UNTRACED: Final = {"X-Masterless-Trace": "0"}
 ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
 """Returns what some nodes store under a key, in a cluster that has no HTTP API."""
 
-_replica_decoder = msgspec.json.Decoder(CopyShown)
+_replica_decoder = msgspec.json.Decoder(ReplicaJson)
 
 
 class KeyInspector:
@@ -72,7 +76,7 @@ class KeyInspector:
         return self.seen.typing is not None
 
     @property
-    def line(self) -> TypedLine | None:
+    def prompt_line(self) -> TypedLine | None:
         """The prompt, if it is open."""
         text = self.seen.typing
         if text is None:
@@ -114,7 +118,7 @@ class KeyInspector:
         return text is not None or bool(self.seen.key)
 
     def paste(self, text: str) -> None:
-        if (line := self.line) is not None:
+        if (line := self.prompt_line) is not None:
             self.seen = replace(self.seen, typing=insert_text(line, text).text)
 
     def _adjacent_key(self, key: str, step: int) -> str:
@@ -125,7 +129,7 @@ class KeyInspector:
 
     def _recent_keys(self) -> tuple[str, ...]:
         shown = (self.seen.key,) if self.seen.key else ()
-        keys = (*shown, *self._followed, *used_keys(self._view.trace, OFFERED_MAX))
+        keys = (*shown, *self._followed, *recently_used_keys(self._view.trace, OFFERED_MAX))
         return tuple(dict.fromkeys(keys))[:OFFERED_MAX]
 
     @staticmethod
@@ -144,7 +148,7 @@ class KeyInspector:
         """
         self._view, self._quorum_reads = scene.view, scene.writable
         if tab_open and (not self._tab_open or not self.seen.offered):
-            self._open_tab(scene)
+            self._init_keys_tab(scene)
         self._tab_open = tab_open
         # An external system doesn't speak the HTTP API, so it must never receive these requests.
         why_not = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
@@ -158,15 +162,17 @@ class KeyInspector:
         elif self._task is None or self._task.done():
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
-    def _open_tab(self, scene: Scene) -> None:
+    def _init_keys_tab(self, scene: Scene) -> None:
         """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display a default
         key. The list of keys is filled only once, so that its entries don't shift while the user is
         choosing.
         """
         if not self._followed:
-            from tui.screens.panels.followed import followed_key  # Not needed for the first frame.
+            from tui.screens.panels.followed import (
+                highlighted_key,  # Not needed for the first frame.
+            )
 
-            key = followed_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
+            key = highlighted_key(scene) or next(iter(recently_used_keys(scene.view.trace, 1)), "")
             self.seen = Inspection(key, self.seen.typing, self.seen.why_not)
         self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
 
@@ -183,7 +189,7 @@ class KeyInspector:
     async def _poll_repeatedly(self, key: str) -> None:
         while self.seen.key == key:
             view = self._view
-            _, _, owners = locate_key(key, common_ring(view.nodes, view.at))
+            _, _, owners = key_hash_partition_owners(key, common_ring(view.nodes, view.at))
             nodes = [node for node in view.nodes.values() if not node.departed]
             nodes.sort(key=lambda node: node.name not in owners)
             if self._read_replicas is not None:
@@ -191,11 +197,11 @@ class KeyInspector:
                 copies = await self._read_replicas(key, names)
                 self.seen = replace(self.seen, copies=copies)
             else:
-                await self._poll(key, [node for node in nodes if node.window][:NODES_MAX])
+                await self._poll_replicas(key, [node for node in nodes if node.window][:NODES_MAX])
             self._changed()
             await asyncio.sleep(ROUND_S)
 
-    async def _poll(self, key: str, nodes: list[NodeView]) -> None:
+    async def _poll_replicas(self, key: str, nodes: list[NodeView]) -> None:
         copies = await asyncio.gather(*(read_replica(n.name, n.window, key) for n in nodes))
         self.seen = replace(self.seen, copies=tuple(copies))
         self._changed()
@@ -208,7 +214,7 @@ class KeyInspector:
             # A cluster with a master rejects a read that chooses its own quorum.
             masterless = architecture_of(self._view) == "masterless"
             quorums = (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
-            reads = (_read(node.name, node.window, key, r) for r in dict.fromkeys(quorums))
+            reads = (_quorum_read(node.name, node.window, key, r) for r in dict.fromkeys(quorums))
             readings = await asyncio.gather(*reads)
         self.seen = replace(self.seen, readings=tuple(readings))
 
@@ -224,16 +230,16 @@ async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
         return KeyCopy(name, 0, error="HTTP unreachable")
 
 
-async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReadResult:
-    path = key_url_path(key) + (f"?r={r}" if r else "")
+async def _quorum_read(node: NodeId, address: Address, key: str, read_quorum: int) -> KeyReadResult:
+    path = key_url_path(key) + (f"?r={read_quorum}" if read_quorum else "")
     began = clock.now()
     try:
         async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
             reply = await client.send("GET", path, headers=UNTRACED)
     except HttpApiError:
-        return KeyReadResult(name, r, 0, clock.now() - began)
+        return KeyReadResult(node, read_quorum, 0, clock.now() - began)
     took = clock.now() - began
     proof = reply.headers.get("X-Masterless-Proof", "{}")
     replicas = tuple(map(NodeId, msgspec.json.decode(proof).get("replicas", ())))
     detail = "" if reply.status in (200, 300) else str(reply.json().get("detail", ""))
-    return KeyReadResult(name, r, reply.status, took, replicas, detail)
+    return KeyReadResult(node, read_quorum, reply.status, took, replicas, detail)

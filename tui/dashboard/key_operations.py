@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
-from tui.status.details.key_detail import locate_key
-from tui.status.details.stale_reads import annotate_operation
+from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.coverage import common_ring
 from tui.view.key_operation import KeyOperation, KeyStore
 from tui.view.model import ClusterView
@@ -33,7 +33,9 @@ WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
 
 
-def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) -> NodeId | None:
+def choose_coordinator(
+    view: ClusterView, now: int, key: str, selected: NodeId | None
+) -> NodeId | None:
     """Choose the node to send a read or write to. Use the selected node, unless its process has
     exited.
 
@@ -43,7 +45,7 @@ def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) 
     running = {n.name: n for n in view.nodes.values() if n.process != "gone" and not n.departed}
     if selected in running:
         return selected
-    _, _, replicas = locate_key(key, common_ring(view.nodes, now))
+    _, _, replicas = key_hash_partition_owners(key, common_ring(view.nodes, now))
     candidates = [name for name in (*replicas, *running) if name in running]
     healthy = (n for n in candidates if running[n].process != "paused" and not is_isolated(view, n))
     return next(healthy, candidates[0] if candidates else None)
@@ -89,9 +91,9 @@ class KeyOperations:
         """Run an operation of this dashboard's user in the background."""
 
         async def run() -> None:
-            self._report(await self.perform(operation, view))
+            self._notify_change(await self.perform(operation, view))
 
-        self._report(operation)
+        self._notify_change(operation)
         task = asyncio.create_task(run(), name="key operation")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -109,14 +111,14 @@ class KeyOperations:
         self._pending += 1
         try:
             async with nullcontext() if self.stepping else self._lock:
-                return self.record(await self.store.perform(operation, view), view)
+                return self.add_to_history(await self.store.perform(operation, view), view)
         finally:
             self._pending -= 1
 
-    def record(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+    def add_to_history(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
         """Add an operation to `finished` unless it is there, and return it with its annotations."""
         if not any(operation is other for other in self.finished):
-            operation = annotate_operation(operation, self.finished, view)
+            operation = annotate_stale_read(operation, self.finished, view)
             self.finished = (*self.finished, operation)[-FINISHED_MAX:]
         return operation
 
@@ -131,6 +133,6 @@ class KeyOperations:
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    def _report(self, operation: KeyOperation) -> None:
+    def _notify_change(self, operation: KeyOperation) -> None:
         self.latest = operation
         self._on_change(operation)

@@ -10,9 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import ONE_WAY, Direction, FaultOrder, describe_link
+from cluster.values.faults import ONE_WAY, Direction, FaultCommand, describe_link
 from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
+from tui.recording.playback import Notice
 from tui.view.model import ClusterView
 
 NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
@@ -24,9 +25,9 @@ ORDER_TIMEOUT_S: Final = 3.0
 PROCESS_NOT_CONTROLLED: Final = (
     "The dashboard can't control the process of {}. It can only cut links (i, :cut, :split)."
 )
-CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
+PeersByNode = Mapping[NodeId, tuple[NodeId, ...]]
 """For each node, the peers whose links it must cut or heal."""
-_ActiveCut = tuple[str, CutOrders, Direction]
+_ActiveCut = tuple[str, PeersByNode, Direction]
 
 
 class LinkFaults:
@@ -47,7 +48,7 @@ class LinkFaults:
         self.unhealed: list[str] = []
         """A message for each cut that could not be healed on exit."""
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> Notice:
         """Cut or heal links. Raises LabError for any fault that affects a process."""
         match order, nodes:
             case "isolate", (name,):
@@ -68,7 +69,7 @@ class LinkFaults:
             case _:
                 raise LabError(PROCESS_NOT_CONTROLLED.format(nodes[0] if nodes else "a new node"))
 
-    async def isolate(self, name: NodeId) -> str:
+    async def isolate(self, name: NodeId) -> Notice:
         """Cut all network links of a node. If this dashboard has already isolated the node, restore
         the links instead.
         """
@@ -78,11 +79,11 @@ class LinkFaults:
                 return await self._revert_cut(cut)
         return await self._cut_between(description, (name,), self._nodes_outside((name,)))
 
-    async def cut(self, a: NodeId, b: NodeId) -> str:
+    async def cut(self, a: NodeId, b: NodeId) -> Notice:
         """Cut the link between two nodes in both directions."""
         return await self._cut_between(describe_link(a, b, one_way=False), (a,), (b,))
 
-    async def partition(self, side: tuple[NodeId, ...]) -> str:
+    async def partition(self, side: tuple[NodeId, ...]) -> Notice:
         """Cut every link between the nodes of `side` and the remaining nodes."""
         others = self._nodes_outside(side)
         if not side or not others:
@@ -90,14 +91,14 @@ class LinkFaults:
         description = f"the links between {', '.join(side)} and {', '.join(others)}"
         return await self._cut_between(description, side, others)
 
-    async def heal(self) -> str:
+    async def heal(self) -> Notice:
         """Heal all links, including those that another client cut."""
         allowed = self._nodes_allowing_faults()
         await self._send_link_requests("heal", dict.fromkeys(allowed, ()))
         self._cuts = []
         return f"Healed all links of {', '.join(allowed)}."
 
-    async def undo(self) -> str:
+    async def undo(self) -> Notice:
         if not self._cuts:
             raise LabError(NOTHING_TO_UNDO)
         return await self._revert_cut(self._cuts[-1])
@@ -128,26 +129,28 @@ class LinkFaults:
 
     async def _cut_between(
         self, description: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]
-    ) -> str:
+    ) -> Notice:
         orders = dict.fromkeys(side, others) | dict.fromkeys(others, side)
         return await self._apply_cut(description, orders, "both")
 
-    async def _apply_cut(self, description: str, orders: CutOrders, direction: Direction) -> str:
+    async def _apply_cut(
+        self, description: str, links: PeersByNode, direction: Direction
+    ) -> Notice:
         allowed = self._nodes_allowing_faults()
-        orders = {name: peers for name, peers in orders.items() if name in allowed}
-        if not orders:
+        links = {name: peers for name, peers in links.items() if name in allowed}
+        if not links:
             raise LabError(
                 f"The link can't be cut, because its nodes don't allow fault injection. Nodes that allow it: {', '.join(allowed)}"
             )
         try:
-            await self._send_link_requests("cut", orders, direction)
+            await self._send_link_requests("cut", links, direction)
         except LabError:
-            await self._send_link_requests("heal", orders, ignore_errors=True)
+            await self._send_link_requests("heal", links, ignore_errors=True)
             raise
-        self._cuts = [*self._cuts, (description, orders, direction)][-UNDO_MAX:]
+        self._cuts = [*self._cuts, (description, links, direction)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
 
-    async def _revert_cut(self, cut: _ActiveCut) -> str:
+    async def _revert_cut(self, cut: _ActiveCut) -> Notice:
         description, orders, _ = cut
         await self._send_link_requests("heal", orders)
         self._cuts = [other for other in self._cuts if other is not cut]
@@ -158,8 +161,8 @@ class LinkFaults:
 
     async def _send_link_requests(
         self,
-        kind: str,
-        link_requests: CutOrders,
+        cut_or_heal: str,
+        link_requests: PeersByNode,
         direction: Direction = "both",
         *,
         ignore_errors: bool = False,
@@ -169,7 +172,7 @@ class LinkFaults:
         """
         nodes = self._view().nodes
         requests = (
-            self._send_link_request(nodes[name].window, kind, peers, direction)
+            self._send_link_request(nodes[name].window, cut_or_heal, peers, direction)
             for name, peers in link_requests.items()
         )
         results = await asyncio.gather(*requests, return_exceptions=True)
@@ -178,9 +181,9 @@ class LinkFaults:
                 raise LabError(f"The request to {name} failed: {result}") from None
 
     async def _send_link_request(
-        self, address: Address, kind: str, peers: tuple[NodeId, ...], direction: Direction
+        self, address: Address, cut_or_heal: str, peers: tuple[NodeId, ...], direction: Direction
     ) -> None:
         from cluster.api.http_client import HttpApiClient
 
         async with HttpApiClient(address, timeout_s=ORDER_TIMEOUT_S) as client:
-            await client.fault(kind, peers=peers, direction=direction)
+            await client.inject_fault(cut_or_heal, peers=peers, direction=direction)

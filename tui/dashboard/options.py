@@ -27,7 +27,7 @@ class LessonList(Protocol):
         """Move the highlight if the action is a shortcut that does so."""
         ...
 
-    def handle_click(self, target: object) -> bool:
+    def try_handle_click(self, target: object) -> bool:
         """Highlight the clicked lesson. Return False if the target isn't a lesson."""
         ...
 
@@ -70,7 +70,7 @@ class DashboardOptions(Struct, frozen=True):
 DEFAULT_OPTIONS: Final = DashboardOptions()
 
 
-def startup_progress(options: DashboardOptions, view: ClusterView) -> str:
+def startup_progress_text(options: DashboardOptions, view: ClusterView) -> str:
     """Return the startup progress message. The dashboard shows this message until the first node
     reports its state.
     """

@@ -51,7 +51,7 @@ SLOW_MODULES: Final = ("plotext", "cluster.client.async_transport")
 """Slow modules that painters and the Keys tab's HTTP client import on first use."""
 
 
-def import_painters() -> None:
+def import_screen_modules() -> None:
     """Import the modules that draw the screens, and their slow-loading dependencies.
 
     A painter takes up to 0.1 s and the chart library 0.3 s, which is too long after a key press.
@@ -96,7 +96,7 @@ class FramePacer:
     def frame_age_us(self) -> int:
         return clock.now() - self._painted_at
 
-    def advance(self) -> None:
+    def advance_view_and_playback(self) -> None:
         """Fold the facts that are due, and advance the playback by the time since the last tick."""
         state, playback = self._state, self._feed.playback
         if self._cleanup_pending:
@@ -134,16 +134,16 @@ class FramePacer:
         first = self._first_picture_at
         if self._painters_pending and first and clock.now() - first > IMPORT_DELAY_US:
             self._painters_pending = False
-            Thread(target=import_painters, name="imports", daemon=True).start()
+            Thread(target=import_screen_modules, name="imports", daemon=True).start()
 
     def _frame_interval_us(self) -> int:
         """Return how long a frame may stay on the screen if the user does nothing."""
         feed, appearance, screen = self._feed, self._state.appearance, self._state.selection.screen
         has_new_facts, large = self._facts_since_paint or bool(feed.facts), bool(feed.view.sample)
-        may_wait = screen in FIGURES and feed.playback.following
+        may_wait = screen in FIGURES and feed.playback.is_following_live
         figures = may_wait and self._only_metrics_changed()
         interval = appearance.frame_interval_us(
-            has_new_facts=has_new_facts, large=large, only_metrics_changed=figures
+            has_new_events=has_new_facts, is_large_cluster=large, only_metrics_changed=figures
         )
         if figures and feed.view.events is self._painted.events and engine_info(feed.view):
             # An external system has no messages to replay, and its figures change once per poll.
@@ -155,7 +155,7 @@ class FramePacer:
     def _only_metrics_changed(self) -> bool:
         """Compare the current view with the painted one. Most ticks repeat the last comparison."""
         views = self._painted, self._feed.view
-        return self._last_comparison.of(views, None, lambda: only_metrics_changed(*views))
+        return self._last_comparison.get_for_all(views, None, lambda: only_metrics_changed(*views))
 
     def _should_apply_facts(self) -> bool:
         """Return whether queued facts have waited long enough, are many, or are needed for a frame."""
@@ -179,16 +179,19 @@ def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
         and view.disagreements is painted.disagreements
         and view.troubles is painted.troubles
         and view.load_failed == painted.load_failed
-        and not any(map(_is_being_detected, view.incidents))
-        and (view.incidents is painted.incidents or _stage_times(view) == _stage_times(painted))
+        and not any(map(_is_detecting_failure, view.incidents))
+        and (
+            view.incidents is painted.incidents
+            or _incident_stages_change_key(view) == _incident_stages_change_key(painted)
+        )
     )
 
 
-def _is_being_detected(incident: Incident) -> bool:
+def _is_detecting_failure(incident: Incident) -> bool:
     is_open = incident.stage("silent").open or incident.stage("suspected").open
     return is_open and not incident.ended
 
 
-def _stage_times(view: ClusterView) -> list[tuple[int, int, bool]]:
+def _incident_stages_change_key(view: ClusterView) -> list[tuple[int, int, bool]]:
     stages = (stage for incident in view.incidents for stage in incident.stages)
     return [(stage.began, stage.ended, stage.skipped) for stage in stages]

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Button, ClickRegion, Frame, Jump, TermPosition, TimeRange
+from tui.draw.frame import Button, ClickRegion, Frame, ScreenLink, TermPosition, TimeRange
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
-from tui.status.details.key_detail import KEY_TARGET, key_in_facts
-from tui.status.stories.story import StoryTopic
+from tui.status.details.key_detail import KEY_TARGET, truncate_key
+from tui.status.stories.story import TraceFilter
 
 if TYPE_CHECKING:
     from tui.screens.sheets.explanation import ExplainedWord
@@ -27,7 +27,7 @@ from tui.dashboard.selection import (
     WHEEL_ROWS,
     WHEEL_SHARE,
     Selection,
-    after_click,
+    apply_click,
     open_screen,
 )
 from tui.dashboard.state import DashboardState
@@ -61,14 +61,14 @@ class LinkNavigator:
     ) -> None:
         self._state, self._feed, self._keys, self._compare = state, feed, keys, compare
         self._perform = perform
-        self._focus: Jump | None = None
+        self._focus: ScreenLink | None = None
         self._focus_index = 0
         """The index of the focused link, which is used if that link disappears."""
         self._trail: list[NavigationEntry] = []
         self._frame = Frame(0, 0)
         self._scene: Scene | None = None
         """The scene of the last frame."""
-        self._jumps: list[Jump] = []
+        self._jumps: list[ScreenLink] = []
         """The links of the last frame, including those that a sheet covers."""
         self._explaining = False
         """Whether terms are being explained. Tab then cycles through the terms."""
@@ -79,16 +79,16 @@ class LinkNavigator:
         """The screen on which the focused term was selected."""
 
     @property
-    def focus(self) -> Jump | None:
+    def focused_link(self) -> ScreenLink | None:
         """The link that Enter follows."""
         return self._focus
 
     @property
-    def marks(self) -> bool:
+    def has_overlay(self) -> bool:
         """Whether a link highlight or a term's explanation must be drawn over the frame."""
         return self._explaining or self._focus is not None
 
-    def paint(self, frame: Frame, scene: Scene | None = None) -> Frame:
+    def paint_overlay(self, frame: Frame, scene: Scene | None = None) -> Frame:
         """Draw the link highlights and any open explanation over a frame, and remember the frame's
         links for keyboard navigation.
 
@@ -97,11 +97,11 @@ class LinkNavigator:
         """
         self._frame, self._scene = frame, scene or self._scene
         jumps = frame.link_regions()
-        self._jumps = [hit.target for hit in jumps if isinstance(hit.target, Jump)]
+        self._jumps = [hit.target for hit in jumps if isinstance(hit.target, ScreenLink)]
         focused = None
         for hit in jumps if self._focus is not None else ():
             focused = hit if hit.target == self._focus else focused
-            frame.mark(hit, "focus" if hit is focused else "link")
+            frame.decorate_region(hit, "focus" if hit is focused else "link")
         if (self._explaining or focused is not None) and not self._state.selection.help:
             self._paint_explanation(frame, focused)
         return frame
@@ -110,7 +110,7 @@ class LinkNavigator:
         """Draw the explanation of the link that has the keyboard focus. If no link has the focus,
         explain the focused glossary term.
         """
-        from tui.screens.glossary.entry import definition_with_values
+        from tui.screens.glossary.entry import definition_with_live_values
         from tui.screens.sheets import explanation  # This import is too slow for the first frame.
 
         if self._scene is None:
@@ -118,26 +118,26 @@ class LinkNavigator:
         screen = self._state.selection.screen
         self._words = words = explanation.find_glossary_words(frame, screen)
         for y in range(1, body_box(frame.width, frame.height).bottom) if self._explaining else ():
-            frame.hit(0, y, frame.width, 1, TermPosition(-1, y))
+            frame.add_hitbox(0, y, frame.width, 1, TermPosition(-1, y))
         for word in words if self._explaining else ():
-            frame.hit(word.x, word.y, word.width, 1, TermPosition(word.x, word.y))
+            frame.add_hitbox(word.x, word.y, word.width, 1, TermPosition(word.x, word.y))
         if focused is not None:
             title, text = explanation.text_and_explanation_at(frame, self._scene, words, focused)
             keys = "enter: go there   tab: next" + ("   e: close" if self._explaining else "")
             if text:
                 explanation.paint_explanation(frame, focused, title, text, keys)
             return
-        same_word = explanation.relocate_word(words, self._word)
+        same_word = explanation.find_word_after_redraw(words, self._word)
         if same_word is not None or self._word is None or self._word_on != screen:
             self._word, self._word_on = same_word or explanation.first_glossary_word(words), screen
             if self._word is None:
                 return
-            frame.mark(self._word.hit, "focus")
-        text = definition_with_values(self._word.explanation, self._scene)
+            frame.decorate_region(self._word.click_region, "focus")
+        text = definition_with_live_values(self._word.explanation, self._scene)
         keys = "tab: next word   e: close"
-        explanation.paint_explanation(frame, self._word.hit, self._word.text, text, keys)
+        explanation.paint_explanation(frame, self._word.click_region, self._word.text, text, keys)
 
-    def explain(self) -> None:
+    def toggle_explanations(self) -> None:
         """Turn the explanation of terms on or off."""
         self._explaining = not self._explaining
         self._word = None
@@ -156,7 +156,7 @@ class LinkNavigator:
         if term_ids:
             self._word = first[term_ids[step % len(term_ids)]]
 
-    def handle_action(self, action: Action) -> bool:
+    def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut for link navigation: focus a link, follow it or go back. Return False
         for an unrelated shortcut.
         """
@@ -166,13 +166,13 @@ class LinkNavigator:
             case "next_jump" | "previous_jump":
                 self._move_focus(1 if action == "next_jump" else -1)
             case "back" if self._explaining:
-                self.explain()
+                self.toggle_explanations()
             case "return":
                 self._go_back()
             case "node" | "run" if self._focus is not None:
                 self.follow_link(self._focus)
             case "only" if self._state.selection.screen == "key":
-                self._show_key_messages()
+                self._open_messages_tab_for_key()
             case "back" if self._focus is not None:
                 self._focus = None
             case "back" if self._should_escape_go_back():
@@ -189,7 +189,7 @@ class LinkNavigator:
                 return False
         return True
 
-    def forget(self) -> None:
+    def clear_history(self) -> None:
         """Clear the focus and the link history, because the simulation has restarted."""
         self._focus = None
         self._trail = []
@@ -202,7 +202,7 @@ class LinkNavigator:
         closed = not (selection.help or selection.filter or selection.log)
         return closed and bool(self._trail) and self._trail[-1].destination == selection.screen
 
-    def follow_link(self, jump: Jump) -> None:
+    def follow_link(self, jump: ScreenLink) -> None:
         self._focus = None
         self._push_history(jump.screen)
         destination = open_screen(self._state.selection, jump.screen)
@@ -215,14 +215,14 @@ class LinkNavigator:
         here = NavigationEntry(self._state.selection, self._feed.playback.player, destination)
         self._trail = [*self._trail, here][-TRAIL_MAX:]
 
-    def click(self, hit: ClickRegion, x: int) -> None:
+    def handle_click(self, hit: ClickRegion, x: int) -> None:
         target = hit.target
         match target:
             case Button(action):
                 self._perform(action)
             case TimeRange():
                 self._seek(target.time_at_column(x - hit.x, hit.width))
-            case Jump() if self._explaining:
+            case ScreenLink() if self._explaining:
                 self._focus = target
             case TermPosition(_, y):
                 nearest = [word for word in self._words if word.y == y]
@@ -231,18 +231,18 @@ class LinkNavigator:
                     return
                 self._focus = None
                 self._word = min(nearest, key=lambda w: max(w.x - x, x - w.x - w.width + 1, 0))
-            case Jump():
+            case ScreenLink():
                 self.follow_link(target)
             case str() if target.startswith(KEY_TARGET):
                 self._keys.track_key(target.removeprefix(KEY_TARGET))
             case str():
                 if not self.select_schedule(target):
-                    view, _ = self._feed.displayed_moment()
-                    self._state.selection = after_click(self._state.selection, target, view)
+                    view, _ = self._feed.shown_view_and_time()
+                    self._state.selection = apply_click(self._state.selection, target, view)
 
     def select_schedule(self, name: str) -> bool:
         """Select a schedule on the Compare tab. Return False if no schedule has this name."""
-        return self._state.selection.screen == "compare" and self._compare.select_schedule(name)
+        return self._state.selection.screen == "compare" and self._compare.try_select_schedule(name)
 
     def scroll_wheel(self, hit: ClickRegion | None, step: int) -> None:
         """Handle the mouse wheel. Over the timeline, the wheel moves the playback position.
@@ -250,8 +250,8 @@ class LinkNavigator:
         """
         if hit is not None and isinstance(hit.target, TimeRange):
             playback, now = self._feed.playback, self._feed.live_time()
-            _, here = playback.moment(self._feed.view, now)
-            line = playback.line(now)
+            _, here = playback.displayed_view_and_time(self._feed.view, now)
+            line = playback.status(now)
             self._seek(here + step * max(1, (line.end - line.begin) // WHEEL_SHARE))
         elif self._frame.scroll_max or self._state.selection.scroll:
             self._scroll(step * WHEEL_ROWS)
@@ -293,14 +293,14 @@ class LinkNavigator:
         self._focus, self._focus_index = jumps[index], index
         self._state.show_notice(f"enter: {self._focus.description}; tab: next link; esc: cancel")
 
-    def _show_key_messages(self) -> None:
+    def _open_messages_tab_for_key(self) -> None:
         """Open the Messages tab, and show the reads and writes of the selected key."""
         key = self._keys.inspector.seen.key
         if not key:
             self._state.show_notice("No key is selected yet. Press / to find a key.")
             return
         selection = self._state.selection
-        topic = StoryTopic("operation", key_in_facts(key))
+        topic = TraceFilter("operation", truncate_key(key))
         trace = replace(selection.look, story=None, step=None, only=topic)
         self._push_history("flow")
         self._state.selection = replace(selection, screen="flow", look=trace, help=False)

@@ -17,7 +17,7 @@ from time import localtime, strftime
 from typing import TYPE_CHECKING, Final
 
 from tui.keys import PROGRAM
-from tui.view.format import elapsed
+from tui.view.format import format_stopwatch
 from tui.view.model import ClusterView
 
 if TYPE_CHECKING:
@@ -109,25 +109,25 @@ def _atomic_write(path: Path) -> Generator[Path]:
         raise
 
 
-async def save_buffer(
+async def save_recording_file(
     buffer: LiveBuffer,
     view: ClusterView,
-    name: str,
-    stem: str,
+    title: str,
+    file_stem: str,
     now: int,
     directory: Path | None = None,
 ) -> Path:
     """Write a live buffer to a new `.rec` file and return its path. Raises SavingError."""
     from tui.recording.writer import Writer, build_header
 
-    path = create_unique_file(stem, "rec", directory)
+    path = create_unique_file(file_stem, "rec", directory)
     with _atomic_write(path) as part, part.open("wb") as file:
-        writer = Writer(file, build_header(view, name, now))
+        writer = Writer(file, build_header(view, title, now))
         for number, piece in enumerate(buffer.iter_records(), 1):
-            writer.put(piece)
+            writer.write_record(piece)
             if number % PIECES_PER_STEP == 0:
                 await asyncio.sleep(0)
-        writer.end()
+        writer.finish_file()
     return path
 
 
@@ -146,7 +146,9 @@ class Saver:
         else:
             self._show_notice(f"Saved the screenshot as ./{path.name}")
 
-    def buffer(self, buffer: LiveBuffer | None, view: ClusterView, name: str, now: int) -> None:
+    def save_recording(
+        self, buffer: LiveBuffer | None, view: ClusterView, name: str, now: int
+    ) -> None:
         """Save the in-memory event history to a recording file, in the background."""
         if buffer is None:
             self._show_notice(ALREADY_RECORDED)
@@ -155,20 +157,26 @@ class Saver:
         elif not buffer.count:
             self._show_notice("There is nothing to save yet.")
         else:
-            self._saving = asyncio.create_task(self._save(buffer, view, name, now), name="save")
+            self._saving = asyncio.create_task(
+                self._write_recording(buffer, view, name, now), name="save"
+            )
 
-    async def finish(self) -> None:
+    async def wait_until_saved(self) -> None:
         """Wait until a running save has finished."""
         if self._saving is not None:
             await asyncio.wait([self._saving])
 
-    async def _save(self, buffer: LiveBuffer, view: ClusterView, name: str, now: int) -> None:
+    async def _write_recording(
+        self, buffer: LiveBuffer, view: ClusterView, title: str, now: int
+    ) -> None:
         try:
-            path = await save_buffer(buffer, view, name, f"masterless-{_file_timestamp(now)}", now)
+            path = await save_recording_file(
+                buffer, view, title, f"masterless-{_file_timestamp(now)}", now
+            )
         except SavingError as error:
             self._show_notice(str(error))
         else:
-            length = elapsed((buffer.end_us - buffer.begin_us) // 1_000_000)
+            length = format_stopwatch((buffer.end_us - buffer.begin_us) // 1_000_000)
             self._show_notice(f"Saved {length} as ./{path.name}. Open it with {PROGRAM} replay.")
 
 

@@ -1,7 +1,7 @@
 """The viewer's selection (screen, node, room, message sequence and scroll position), and how keys
 and clicks change it.
 
-`after_key` and `after_click` are pure. `tui.recording.playback` manages the displayed time,
+`apply_shortcut` and `apply_click` are pure. `tui.recording.playback` manages the displayed time,
 `tui.dashboard.actions` manages faults, and `tui.dashboard.pointer` manages links between screens.
 """
 
@@ -20,9 +20,9 @@ from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
 from tui.status.details.applications import adjacent_application
 from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
-from tui.status.details.room_lanes import next_room
+from tui.status.details.room_lanes import adjacent_room
 from tui.status.state.coverage import common_ring
-from tui.status.state.observed import adjacent_ring, shown_ring
+from tui.status.state.observed import adjacent_ring_name, ring_to_display
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     TraceSelection,
@@ -67,7 +67,7 @@ class Selection(Struct, frozen=True):
     """Whether the log of the selected node is open."""
 
 
-def after_key(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
+def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
     """Return the navigation state that results from a keyboard shortcut. Unrelated shortcuts leave
     the state unchanged.
     """
@@ -84,36 +84,38 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
             tabs = list(TAB_DIGITS)
             here = selection.screen if selection.screen in tabs else selection.parent_tab
             index = (tabs.index(here) + step) % len(tabs)
-            return after_key(selection, _TAB_ACTIONS[index], view, now)
+            return apply_shortcut(selection, _TAB_ACTIONS[index], view, now)
         case "next_node" | "previous_node":
             adjacent = _adjacent_node(selection, view, 1 if action == "next_node" else -1)
             return replace(selection, selected=adjacent, room="")
         case "right" | "left":
-            return _select_sideways(selection, view, now, 1 if action == "right" else -1)
+            return _select_left_or_right(selection, view, now, 1 if action == "right" else -1)
         case "next_ring" | "previous_ring":
-            return _select_ring(selection, view, now, 1 if action == "next_ring" else -1)
+            return _select_adjacent_ring(selection, view, now, 1 if action == "next_ring" else -1)
         case "node":
-            return _open_node(selection, view)
+            return _open_node_screen(selection, view)
         case "key" | "find_anywhere":
             return open_screen(selection, "key")
         case "applications":
-            return _open_applications(selection, view)
+            return _open_applications_screen(selection, view)
         case "help" | "log":
-            return _toggle_sheet(selection, action, view)
+            return _toggle_help_or_log(selection, action, view)
         case "back":
             return _selection_after_escape(selection)
         case _:
             return selection
 
 
-def _toggle_sheet(selection: Selection, action: Action, view: ClusterView) -> Selection:
+def _toggle_help_or_log(selection: Selection, action: Action, view: ClusterView) -> Selection:
     if action == "help":
         return replace(selection, help=not selection.help, scroll=0)
     node = selection.selected or next(iter(view.nodes), None)
     return replace(selection, log=not selection.log, selected=node, help=False, scroll=0)
 
 
-def _select_ring(selection: Selection, view: ClusterView, now: int, step: int) -> Selection:
+def _select_adjacent_ring(
+    selection: Selection, view: ClusterView, now: int, step: int
+) -> Selection:
     """Select the next or previous ring of an external system.
 
     On the Members tab, select the next or previous group instead.
@@ -122,16 +124,20 @@ def _select_ring(selection: Selection, view: ClusterView, now: int, step: int) -
         return replace(selection, group=selection.group + step)
     if not view.observed.rings:
         return selection
-    return replace(selection, ring=adjacent_ring(view, now, selection.ring, step), partition=None)
+    return replace(
+        selection, ring=adjacent_ring_name(view, now, selection.ring, step), partition=None
+    )
 
 
-def _select_sideways(selection: Selection, view: ClusterView, now: int, step: int) -> Selection:
+def _select_left_or_right(
+    selection: Selection, view: ClusterView, now: int, step: int
+) -> Selection:
     """Select the next or previous item of the current screen, such as a room or a chart."""
     match selection.screen:
         case "key":
             return replace(selection, selected=_adjacent_node(selection, view, step))
         case "ring":
-            named, ring = shown_ring(view, now, selection.ring), common_ring(view.nodes, now)
+            named, ring = ring_to_display(view, now, selection.ring), common_ring(view.nodes, now)
             count = len(named.layout.ends) if named else ring.partitions if ring else 0
             if not count:
                 return selection
@@ -144,11 +150,11 @@ def _select_sideways(selection: Selection, view: ClusterView, now: int, step: in
             adjacent = adjacent_application(view, selection.selected, selection.application, step)
             return replace(selection, application=adjacent, scroll=0)
         case _:
-            room = next_room(view, now, selection.selected, selection.room, step)
+            room = adjacent_room(view, now, selection.selected, selection.room, step)
             return replace(selection, room=room)
 
 
-def after_click(selection: Selection, target: str, view: ClusterView) -> Selection:
+def apply_click(selection: Selection, target: str, view: ClusterView) -> Selection:
     """Return the selection after a mouse click. Clicking an already selected node opens its screen,
     and clicking an already selected room or chart deselects it.
     """
@@ -166,7 +172,7 @@ def after_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     if name not in view.nodes:
         return selection
     if name == selection.selected:
-        return _open_node(selection, view)
+        return _open_node_screen(selection, view)
     return replace(selection, selected=name)
 
 
@@ -189,7 +195,7 @@ def open_screen(selection: Selection, screen: ScreenName) -> Selection:
     return replace(selection, screen=screen, parent_tab=parent_tab, help=False, log=False)
 
 
-def _open_node(selection: Selection, view: ClusterView) -> Selection:
+def _open_node_screen(selection: Selection, view: ClusterView) -> Selection:
     """Open the screen of the selected node, or of the first node."""
     if selection.screen == "node" or not view.nodes:
         return selection
@@ -197,7 +203,7 @@ def _open_node(selection: Selection, view: ClusterView) -> Selection:
     return replace(open_screen(selection, "node"), selected=node)
 
 
-def _open_applications(selection: Selection, view: ClusterView) -> Selection:
+def _open_applications_screen(selection: Selection, view: ClusterView) -> Selection:
     """Open the screen that lists the selected node's Erlang applications. If no node is selected,
     use the first node. Do nothing if the node has no applications.
     """

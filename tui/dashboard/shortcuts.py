@@ -16,20 +16,20 @@ from tui.dashboard.feed import (
     FactFeed,
 )
 from tui.dashboard.key_controls import KeyControls
-from tui.dashboard.key_operations import choose_node
+from tui.dashboard.key_operations import choose_coordinator
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import Saver
-from tui.dashboard.selection import after_key, clipboard_text
+from tui.dashboard.selection import apply_shortcut, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import BY_ACTION, Host, is_available, start_target, undo_order
+from tui.keys import BY_ACTION, Host, is_available, node_to_restart, undo_fault_action
 from tui.names import SCREEN_TITLES, Action
-from tui.recording.playback import Move
+from tui.recording.playback import PlaybackCommand
 from tui.status.state.system import engine_info
 
 NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
-MOVES: Final[dict[Action, Move]] = {move: move for move in get_args(Move)}
+MOVES: Final[dict[Action, PlaybackCommand]] = {move: move for move in get_args(PlaybackCommand)}
 """The actions that move the playback position."""
 
 
@@ -56,13 +56,13 @@ class Shortcuts:
             self.state.show_notice("This action is not available in the browser view.")
         elif not (
             self.state.closing
-            or self._close_definition(action)
-            or self.pointer.handle_action(action)
-            or self._delegate_action(action)
+            or self._try_close_glossary(action)
+            or self.pointer.try_handle_action(action)
+            or self._try_delegate_action(action)
         ):
             BY_ACTION[action].handler(self, action)
 
-    def _close_definition(self, action: Action) -> bool:
+    def _try_close_glossary(self, action: Action) -> bool:
         """Close the glossary definition, if one is open. Return True if the shortcut `action` needs
         no further handling.
         """
@@ -77,22 +77,24 @@ class Shortcuts:
         if selected not in self.feed.view.nodes:
             selected = None
         if action == "start":
-            selected = start_target(self.feed.view, selected) or selected
+            selected = node_to_restart(self.feed.view, selected) or selected
         elif (
             selected is None
             and action in ("kill", "pause", "isolate")
-            and self._select_fault_target(action)
+            and self._try_select_fault_target(action)
         ):
             return
-        order = undo_order(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
-        self.faults.do(order, self.feed.view, *((selected,) if selected else ()))
+        order = (
+            undo_fault_action(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
+        )
+        self.faults.submit_fault(order, self.feed.view, *((selected,) if selected else ()))
 
-    def _select_fault_target(self, action: Action) -> bool:
+    def _try_select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is
         then asked to press the shortcut again to confirm.
         """
         scene, key = self.host.displayed_scene(), BY_ACTION[action]
-        node = choose_node(scene.view, scene.now, scene.followed_key, None)
+        node = choose_coordinator(scene.view, scene.now, scene.followed_key, None)
         if node is None or not is_available(key, replace(scene, selected=node)):
             return False
         self.state.selection = replace(self.state.selection, selected=node)
@@ -101,7 +103,7 @@ class Shortcuts:
         )
         return True
 
-    def find_key(self) -> None:
+    def open_key_search(self) -> None:
         self.keys.inspector.open_prompt()
 
     def replay_failure(self) -> None:
@@ -109,12 +111,12 @@ class Shortcuts:
         self.state.show_notice(notice)
 
     def open_command_line(self, action: Action) -> None:
-        self.command_line.open(action)
+        self.command_line.open_prompt(action)
 
-    def show_page_addresses(self) -> None:
+    def show_browser_urls(self) -> None:
         self.state.show_notice(self.options.browser_urls)
 
-    def select(self, action: Action) -> None:
+    def handle_navigation(self, action: Action) -> None:
         screen = None if self.state.selection.log else self.state.selection.screen
         if action == "log" and self.options.read_log is None:
             self.state.show_notice("Logs are available only for the nodes of the mix command.")
@@ -128,10 +130,10 @@ class Shortcuts:
 
             partition = highlighted_partition(self.host.displayed_scene())
             self.state.selection = replace(self.state.selection, partition=partition)
-        view, now = self.feed.displayed_moment()
-        self.state.selection = after_key(self.state.selection, action, view, now)
+        view, now = self.feed.shown_view_and_time()
+        self.state.selection = apply_shortcut(self.state.selection, action, view, now)
         if action == "find_anywhere":
-            self.find_key()
+            self.open_key_search()
         elif action == "applications" and self.state.selection.screen != "applications":
             self.state.show_notice(
                 "The list of applications is available only for Erlang nodes."
@@ -139,16 +141,18 @@ class Shortcuts:
                 else "To open the tutorial, run the demo or the learn command."
             )
 
-    def move_in_time(self, action: Action) -> None:
-        if action == "live" and self._replay.leave(self.feed.playback):
+    def control_playback(self, action: Action) -> None:
+        if action == "live" and self._replay.try_restore_position(self.feed.playback):
             self.state.show_notice("")
         else:
-            self.state.show_notice(self.feed.playback.press(MOVES[action], self.feed.live_time()))
+            self.state.show_notice(
+                self.feed.playback.apply_command(MOVES[action], self.feed.live_time())
+            )
 
-    def explain(self) -> None:
+    def open_glossary(self) -> None:
         """Turn the explanation of on-screen terms on or off."""
         self.state.selection = replace(self.state.selection, help=False)
-        self.pointer.explain()
+        self.pointer.toggle_explanations()
 
     def copy_selection(self) -> None:
         text = clipboard_text(self.host.displayed_scene(), self.state.selection.screen)
@@ -160,25 +164,28 @@ class Shortcuts:
         screen = self.state.selection.screen
         svg = self.screenshot(f"masterless {screen}")
         self.saver.save_screenshot(
-            svg, SCREEN_TITLES[screen].lower(), self.feed.displayed_moment()[1]
+            svg, SCREEN_TITLES[screen].lower(), self.feed.shown_view_and_time()[1]
         )
 
     def save_recording(self) -> None:
         name, now = self.options.title, self.feed.live_time()
-        self.saver.buffer(self.feed.playback.buffer, self.feed.view, name, now)
+        self.saver.save_recording(self.feed.playback.buffer, self.feed.view, name, now)
 
-    def _delegate_action(self, action: Action) -> bool:
+    def _try_delegate_action(self, action: Action) -> bool:
         """Pass a keyboard shortcut to the Compare tab and then to the simulation. Return whether
         either of them handled the shortcut.
         """
-        if self.state.selection.screen == "compare" and self.compare.press(action):
+        if self.state.selection.screen == "compare" and self.compare.try_handle_action(action):
             return True
         if action == "step_on" and self.feed.playback.at_end and self.feed.simulation is not None:
-            self.feed.playback.press("live", self.feed.live_time())
-        shows_past = not self.feed.playback.following and action not in ("rewind", "step_event")
+            self.feed.playback.apply_command("live", self.feed.live_time())
+        shows_past = not self.feed.playback.is_following_live and action not in (
+            "rewind",
+            "step_event",
+        )
         if self.feed.simulation is None or shows_past:
             return False
-        notice = self.feed.simulation.press(action, self.feed.displayed_moment()[1])
+        notice = self.feed.simulation.press(action, self.feed.shown_view_and_time()[1])
         if notice:
             self.state.show_notice(notice)
         return notice is not None

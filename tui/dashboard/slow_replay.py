@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.recording.playback import Player, TimelineView
-from tui.status.stories.last_failure import FAILURE_MARKS, last_failure
+from cluster.config import TimeUs
+from tui.recording.playback import Notice, Player, TimelineView
+from tui.status.stories.last_failure import FAILURE_MARKS, last_failure_time
 from tui.view.model import ClusterView
 
 LEAD_US: Final = 400_000
@@ -21,12 +22,12 @@ class SlowMotionReplay:
         """The position in a recording from which the replay was started."""
         self._failure = 0
 
-    def start(self, playback: TimelineView, live_view: ClusterView, now: int) -> str:
+    def start(self, playback: TimelineView, live_view: ClusterView, now: int) -> Notice:
         """Start a slow-motion replay from just before the last node failure. Return a message for
         the user.
         """
         timeline = playback.timeline
-        failure = self._find_failure(playback, live_view, now)
+        failure = self._find_failure_time(playback, live_view, now)
         if failure is None:
             return NO_FAILURE
         if timeline.growing and failure < timeline.begin_us:
@@ -40,7 +41,7 @@ class SlowMotionReplay:
             f"Replaying the last failure at {playback.player.speed_label} speed. Press L to return."
         )
 
-    def leave(self, playback: TimelineView) -> bool:
+    def try_restore_position(self, playback: TimelineView) -> bool:
         """End the slow-motion replay by restoring the previous playback position in the recording.
         Return False if no position was saved.
         """
@@ -49,7 +50,9 @@ class SlowMotionReplay:
             playback.restore_player(origin)
         return origin is not None
 
-    def _find_failure(self, playback: TimelineView, live_view: ClusterView, now: int) -> int | None:
+    def _find_failure_time(
+        self, playback: TimelineView, live_view: ClusterView, now: int
+    ) -> TimeUs | None:
         """Return the time of the failure to replay, or None. For a live cluster, this is the latest
         failure. For a recording, it is the last failure before the playback position, or else the
         next one.
@@ -57,9 +60,9 @@ class SlowMotionReplay:
         timeline = playback.timeline
         marks = [mark.t for mark in timeline.marks if mark.kind in FAILURE_MARKS]
         if timeline.growing:
-            return last_failure(live_view) or max(marks, default=None)
-        view, shown = playback.moment(live_view, now)
+            return last_failure_time(live_view) or max(marks, default=None)
+        view, shown = playback.displayed_view_and_time(live_view, now)
         if self._origin is not None and self._failure - LEAD_US <= shown <= self._failure:
             return self._failure
         earlier = max((t for t in marks if t <= shown), default=None)
-        return last_failure(view) or earlier or min(marks, default=None)
+        return last_failure_time(view) or earlier or min(marks, default=None)

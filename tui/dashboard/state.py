@@ -40,7 +40,7 @@ class DashboardState:
         self.dirty = True
 
     @property
-    def shows_steps(self) -> bool:
+    def is_step_tab_open(self) -> bool:
         """Whether the open tab shows the waiting messages during step mode."""
         return self.selection.screen in ("flow", self.step_screen)
 
@@ -50,7 +50,7 @@ class DashboardState:
             self.notice, self._notice_until, self.dirty = notice, clock.now() + NOTICE_US, True
             self.is_announcing = False
 
-    def announce(self, notice: str) -> None:
+    def queue_notice(self, notice: str) -> None:
         """Show a notice that no input of the user caused. It waits for earlier notices of that kind."""
         if not (self.notice and self.is_announcing):
             self.show_notice(notice)
@@ -62,4 +62,4 @@ class DashboardState:
         if self.notice and not self.closing and clock.now() > self._notice_until:
             self.notice, self.dirty = "", True
         if self._announcements and not self.notice:
-            self.announce(self._announcements.pop(0))
+            self.queue_notice(self._announcements.pop(0))

@@ -1,6 +1,6 @@
 """Axes that map times and values to cells.
 
-`TimeAxis` is linear. `CutTimeAxis` omits idle periods and marks each omission. `StepAxis` gives
+`TimeAxis` is linear. `TimeAxisWithBreaks` omits idle periods and marks each omission. `StepAxis` gives
 each event its own row, regardless of the time between events. `ValueAxis` is the vertical axis of a
 chart.
 """
@@ -42,7 +42,7 @@ def tick_interval_us(span_us: int, tick_count: int) -> int:
     return 300_000_000 * max(1, span_us // (300_000_000 * tick_count))
 
 
-def axis_label(duration_us: int) -> str:
+def format_tick_seconds(duration_us: int) -> str:
     """Format a tick in seconds, such as 0, 0.5 or 90."""
     return f"{duration_us / 1e6:g}"
 
@@ -52,7 +52,7 @@ def paint_ticks(frame: Frame, y: int, axis: TimeAxis, min_spacing: int = TICK_SP
     step = tick_interval_us(axis.span_us, max(2, axis.width // min_spacing))
     for at in range(0, axis.span_us, step):
         x = axis.x + axis.column(axis.began + at)
-        text = axis_label(at) + (" s" if not at else "")
+        text = format_tick_seconds(at) + (" s" if not at else "")
         frame.text(x, y, text, "muted")
 
 
@@ -90,7 +90,7 @@ class AxisBreak(NamedTuple):
     us: int
 
 
-class CutTimeAxis(Struct, frozen=True):
+class TimeAxisWithBreaks(Struct, frozen=True):
     pieces: tuple[AxisSegment, ...]
     cuts: tuple[AxisBreak, ...]
 
@@ -117,38 +117,40 @@ class CutTimeAxis(Struct, frozen=True):
         return self.pieces[0].since
 
 
-def cut_time_axis(
-    times: Sequence[int], left: int, right: int, gap_width: int, min_piece_width: int = 3
-) -> CutTimeAxis:
-    """Build an axis for `times` over the columns [left, right).
+def build_axis_with_breaks(
+    times_us: Sequence[int], left_x: int, right_x: int, gap_width: int, min_piece_width: int = 3
+) -> TimeAxisWithBreaks:
+    """Build an axis for `times_us` over the columns [left, right).
 
     Each omitted gap takes `gap_width` columns, and each piece between gaps takes at least `min_piece_width`
     columns.
     """
-    moments = sorted(set(times)) or [0]
+    moments = sorted(set(times_us)) or [0]
     gaps = [later - earlier for earlier, later in pairwise(moments)]
-    skipped = _gaps_to_omit(
-        gaps, max(0, right - left - min_piece_width) // (gap_width + min_piece_width)
+    skipped = _gap_indexes_to_omit(
+        gaps, max(0, right_x - left_x - min_piece_width) // (gap_width + min_piece_width)
     )
     last_indexes = [-1, *sorted(skipped), len(moments) - 1]
     bounds = [(moments[before + 1], moments[last]) for before, last in pairwise(last_indexes)]
-    free_columns = max(0, right - left - gap_width * len(skipped) - min_piece_width * len(bounds))
+    free_columns = max(
+        0, right_x - left_x - gap_width * len(skipped) - min_piece_width * len(bounds)
+    )
     total = sum(until - since for since, until in bounds)
     pieces: list[AxisSegment] = []
     cuts: list[AxisBreak] = []
-    x, spent = left, 0
+    x, spent = left_x, 0
     for index, (since, until) in enumerate(bounds):
         spent += until - since
         done = free_columns * spent // total if total else free_columns * (index + 1) // len(bounds)
-        end = max(x + 1, left + (index + 1) * min_piece_width + done + index * gap_width)
+        end = max(x + 1, left_x + (index + 1) * min_piece_width + done + index * gap_width)
         pieces.append(AxisSegment(since, until, x, end))
         if index + 1 < len(bounds):
             cuts.append(AxisBreak(end, end + gap_width, bounds[index + 1][0] - until))
         x = end + gap_width
-    return CutTimeAxis(tuple(pieces), tuple(cuts))
+    return TimeAxisWithBreaks(tuple(pieces), tuple(cuts))
 
 
-def _gaps_to_omit(gaps: list[int], count_max: int) -> set[int]:
+def _gap_indexes_to_omit(gaps_us: list[int], count_max: int) -> set[int]:
     """Return the indexes of the idle gaps to leave out of the time axis.
 
     The longest remaining gap is left out repeatedly, as long as that gap is much longer than the
@@ -156,14 +158,14 @@ def _gaps_to_omit(gaps: list[int], count_max: int) -> set[int]:
     """
     cut: set[int] = set()
     while len(cut) < min(CUTS_MAX, count_max):
-        remaining = [index for index in range(len(gaps)) if index not in cut]
+        remaining = [index for index in range(len(gaps_us)) if index not in cut]
         if len(remaining) < 2:
             break
-        longest = max(remaining, key=lambda index: (gaps[index], -index))
-        total = sum(gaps[index] for index in remaining)
-        median = sorted(gaps[index] for index in remaining)[(len(remaining) - 1) // 2]
-        dominates = gaps[longest] >= min(GAP_SHARE_MAX * total, GAP_RATIO_MAX * median)
-        if gaps[longest] < CUT_MIN_US or not dominates:
+        longest = max(remaining, key=lambda index: (gaps_us[index], -index))
+        total = sum(gaps_us[index] for index in remaining)
+        median = sorted(gaps_us[index] for index in remaining)[(len(remaining) - 1) // 2]
+        dominates = gaps_us[longest] >= min(GAP_SHARE_MAX * total, GAP_RATIO_MAX * median)
+        if gaps_us[longest] < CUT_MIN_US or not dominates:
             break
         cut.add(longest)
     return cut
@@ -190,7 +192,7 @@ class StepAxis(Struct, frozen=True):
         return self.times[0]
 
     @property
-    def last_us(self) -> int:
+    def last_row(self) -> int:
         return self.column(self.times[-1])
 
 
@@ -207,7 +209,7 @@ class ValueAxis(Struct, frozen=True):
     ticks: tuple[float, ...]
     decades: bool = False
 
-    def height(self, value: float) -> float:
+    def height_fraction(self, value: float) -> float:
         """Return the height of a value, clamped to the axis."""
         if self.decades:
             value = log10(max(value, 10.0**self.low))

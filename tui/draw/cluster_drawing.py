@@ -13,20 +13,20 @@ from itertools import product
 from math import atan2, dist, hypot, tau
 from typing import Final, NamedTuple
 
-from tui.draw.frame import DOTS_X, DOTS_Y, CellXY, DotRaster, Frame, Ink, Point, ink_index
-from tui.draw.node_box import FILLS, NodeBox, drawn_area, paint_node
+from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, CellXY, DotRaster, Frame, Point, intern_style
+from tui.draw.node_box import FILLS, NodeBox, node_bounds, paint_node
 from tui.draw.node_layout import (
     SPLIT_LABEL,
     LayoutArea,
     circle_layout,
     find_free_box_near,
     nearby_boxes,
+    netsplit_dividers,
     overlaps,
-    split_dividers,
     spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingGeometry, Segment, draw_ring, mark_boxes
+from tui.draw.ring_band import Arc, RingGeometry, Segment, draw_ring, segment_label_boxes
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
@@ -64,7 +64,7 @@ class RingMarker(NamedTuple):
     caption: str = ""
 
 
-class Range(NamedTuple):
+class OwnedRange(NamedTuple):
     """Consecutive partitions that have the same master. `start` and `end` are fractions of the full
     circle.
     """
@@ -80,7 +80,7 @@ class ClusterDiagram(NamedTuple):
     sides: tuple[tuple[NodeBox, ...], ...]
     """The nodes on each side of a split, or all nodes as one side."""
     arcs: tuple[Arc, ...] = ()
-    ranges: tuple[Range, ...] = ()
+    ranges: tuple[OwnedRange, ...] = ()
     pin: RingMarker | None = None
     links: tuple[tuple[str, str], ...] = ()
     arrows: tuple[Arrow, ...] = ()
@@ -98,11 +98,13 @@ def draw_cluster(drawing: ClusterDiagram, width: int, height: int) -> Frame:
 
 
 @lru_cache(maxsize=64)
-def _caption_positions(band: RingGeometry, preferred: Box, marks: tuple[Box, ...]) -> list[Box]:
+def _caption_positions(
+    ring: RingGeometry, preferred: Box, owner_label_boxes: tuple[Box, ...]
+) -> list[Box]:
     """Return the possible positions of a caption outside the ring, nearest to `preferred` first."""
     # A caption close to a mark would read as a part of it.
-    near = [mark for mark in marks if abs(mark.y - preferred.y) <= 3]
-    centre, radius = band.centre, band.radius
+    near = [mark for mark in owner_label_boxes if abs(mark.y - preferred.y) <= 3]
+    centre, radius = ring.centre, ring.radius
     return [
         box
         for box in nearby_boxes(preferred, preferred.width // 2 + 4, 3)
@@ -114,7 +116,7 @@ class _ClusterPainter:
     def __init__(self, drawing: ClusterDiagram, width: int, height: int) -> None:
         self.drawing = drawing
         self.nodes = [node for side in drawing.sides for node in side]
-        self.marks = marks = mark_boxes(width, height, drawing.segments)
+        self.marks = marks = segment_label_boxes(width, height, drawing.segments)
         self.band = band = RingGeometry(width, height, 1 if marks else 0)
         self.frame = draw_ring(band, drawing.arcs, drawing.glyphs, drawing.segments).copy()
         self.arena = LayoutArea(
@@ -125,14 +127,14 @@ class _ClusterPainter:
             sides=tuple(map(len, drawing.sides)),
             rotation=0.5 if drawing.ranges else 0.0,
         )
-        self.walls = split_dividers(self.arena)
+        self.walls = netsplit_dividers(self.arena)
         self.reserved: list[Box] = [*self.walls, *(box for box in marks if box.width > 2)]
         self.areas: dict[str, Box] = {}
 
     def paint(self) -> Frame:
         self._paint_split_dividers()
-        unnamed = self._paint_nodes()
-        self._paint_shares()
+        unnamed = self._paint_nodes_and_list_unplaced()
+        self._paint_ownership_labels()
         for pin in (self.drawing.pin, self.drawing.second_pin):
             if pin is not None and self.drawing.arcs:
                 self._paint_ring_marker(pin)
@@ -144,58 +146,62 @@ class _ClusterPainter:
 
     # --- labels ----------------------------------------------------------------------------------
 
-    def _is_free(self, box: Box, *, over_band: bool = False) -> bool:
+    def _is_unoccupied(self, box: Box, *, over_ring: bool = False) -> bool:
         frame = self.frame
         if box.x < 0 or box.right > frame.width or not 0 <= box.y < frame.height:
             return False
-        if not over_band and "".join(frame.chars[box.y][max(0, box.x - 1) : box.right + 1]).strip():
+        if not over_ring and "".join(frame.chars[box.y][max(0, box.x - 1) : box.right + 1]).strip():
             return False
         return not overlaps(box, self.reserved, 1)
 
-    def _label(
-        self, text: str, candidates: Iterable[Box], ink: Ink, *, over_band: bool = False
+    def _place_label(
+        self, text: str, candidates: Iterable[Box], style: CellStyle, *, over_ring: bool = False
     ) -> Box | None:
         """Write a label in the first unoccupied box in `candidates`. Return that box, or None if all
         are occupied.
         """
-        box = next((box for box in candidates if self._is_free(box, over_band=over_band)), None)
+        box = next(
+            (box for box in candidates if self._is_unoccupied(box, over_ring=over_ring)), None
+        )
         if box is not None:
-            self.frame.text(box.x, box.y, text, ink.fg, bg=ink.bg, bold=ink.bold)
+            self.frame.text(box.x, box.y, text, style.fg, bg=style.bg, bold=style.bold)
             self.reserved.append(box)
         return box
 
-    def _paint_ring_marker(self, pin: RingMarker) -> None:
+    def _paint_ring_marker(self, marker: RingMarker) -> None:
         """Draw a marker at its exact position on the ring, and place its label as close to the
         marker as possible.
         """
-        x, y = self.band.cell_at(pin.turn)
-        ink = Ink("badge", "accent", bold=True)
+        x, y = self.band.cell_at(marker.turn)
+        ink = CellStyle("badge", "accent", bold=True)
         # A label that points inward leaves the marks of the segments visible.
-        preferred = (pin.turn < 0.5) != bool(self.band.margin)
+        preferred = (marker.turn < 0.5) != bool(self.band.margin)
         # A label directly above or below a tall node would look like a part of that node.
         margins = [
             Box(area.x, area.y - 1, area.width, area.height + 2)
             for area in self.areas.values()
             if area.height > 2
         ]
-        for rightward, label in product((preferred, not preferred), pin.labels):
+        for rightward, label in product((preferred, not preferred), marker.labels):
             text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
             box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
-            if not overlaps(box, margins, 1) and self._label(text, [box], ink, over_band=True):
+            if not overlaps(box, margins, 1) and self._place_label(
+                text, [box], ink, over_ring=True
+            ):
                 break
         else:
             self.frame.text(x, y, KEY_MARK, ink.fg, bg=ink.bg, bold=True)
             self.reserved.append(Box(x, y, 1, 1))
-            label = pin.labels[-1]
+            label = marker.labels[-1]
             home = Box(x - len(label) // 2, y, len(label), 1)
             places = (
                 box for box in nearby_boxes(home, len(label), 5) if not overlaps(box, margins, 1)
             )
-            self._label(label, places, Ink("accent", bold=True))
-        if pin.caption:
-            home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
+            self._place_label(label, places, CellStyle("accent", bold=True))
+        if marker.caption:
+            home = Box(x - len(marker.caption) // 2, y, len(marker.caption), 1)
             positions = _caption_positions(self.band, home, tuple(self.marks))
-            self._label(pin.caption, positions, Ink("accent"))
+            self._place_label(marker.caption, positions, CellStyle("accent"))
 
     def _paint_range_names(self) -> None:
         for part in self.drawing.ranges:
@@ -207,9 +213,11 @@ class _ClusterPainter:
             )
             last = self.frame.width - len(text)
             places = (Box(max(0, min(last, x - len(text) // 2)), y, len(text), 1) for x, y in cells)
-            self._label(text, places, Ink("title", "done.bg", bold=True), over_band=True)
+            self._place_label(
+                text, places, CellStyle("title", "done.bg", bold=True), over_ring=True
+            )
 
-    def _paint_shares(self) -> None:
+    def _paint_ownership_labels(self) -> None:
         """Write the shares of one-row nodes next to their names, unless any of them has no room."""
         places: list[tuple[NodeBox, Box]] = []
         # In a low picture, the shares would crowd the names of the ranges, or the walls.
@@ -226,7 +234,9 @@ class _ClusterPainter:
                 for dx in (0, 1, -1)
             )
             free = (
-                b for b in boxes if self._is_free(b) and not overlaps(b, (p for _, p in places), 1)
+                b
+                for b in boxes
+                if self._is_unoccupied(b) and not overlaps(b, (p for _, p in places), 1)
             )
             if (box := next(free, None)) is None:
                 return
@@ -250,11 +260,13 @@ class _ClusterPainter:
 
     def _paint_node(self, node: NodeBox, box: Box) -> None:
         drawing = self.drawing
-        paint_node(self.frame, node, box, colour=drawing.colour, blocks=drawing.glyphs != "ascii")
-        self.areas[node.name] = drawn_area(node, box)
+        paint_node(
+            self.frame, node, box, use_colour=drawing.colour, block_font=drawing.glyphs != "ascii"
+        )
+        self.areas[node.name] = node_bounds(node, box)
         self.reserved.append(self.areas[node.name])
 
-    def _paint_nodes(self) -> list[tuple[NodeBox, Point]]:
+    def _paint_nodes_and_list_unplaced(self) -> list[tuple[NodeBox, Point]]:
         """Draw as many nodes as possible as labelled boxes. Return the remaining nodes with their
         positions.
         """
@@ -291,7 +303,7 @@ class _ClusterPainter:
         frame, glyphs = self.frame, self.drawing.glyphs
         dense = len(unnamed) > self.arena.radius**2 / 12
         dots = DotRaster(frame.width, frame.height)
-        covered, healthy = self._reserved_cells(), ink_index(Ink("band"))
+        covered, healthy = self._reserved_cells(), intern_style(CellStyle("band"))
         for node, (x, y) in unnamed:
             column, row = int(x // DOTS_X), int(y // DOTS_Y)
             if (column, row) in covered or not frame.is_blank(column, row):
@@ -299,11 +311,11 @@ class _ClusterPainter:
             if node.condition != "up":
                 frame.text(column, row, node.symbol, FILLS[node.condition])
             elif dense:
-                dots.dot(x, y, healthy)
+                dots.draw_dot(x, y, healthy)
                 continue
             else:
-                frame.put(column, row, SETS[glyphs].alive, healthy)
-            frame.hit(column, row, 1, 1, node.name)
+                frame.set_cell(column, row, SETS[glyphs].alive, healthy)
+            frame.add_hitbox(column, row, 1, 1, node.name)
         dots.copy_to_frame(frame, 0, 0, glyphs, only_blank_cells=True)
 
     def _reserved_cells(self) -> set[CellXY]:
@@ -326,8 +338,10 @@ class _ClusterPainter:
             if one in self.areas and other in self.areas:
                 source, target = self.areas[one], self.areas[other]
                 points = _route_arrow(self.arena, source, target, nodes, False, False)
-                visible = [point for point in points[::2] if _cell(point) not in covered]
-                dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
+                visible = [point for point in points[::2] if _cell_at(point) not in covered]
+                dots.draw_dots(
+                    visible, intern_style(CellStyle("faint" if self.drawing.arrows else "band"))
+                )
         dots.copy_to_frame(self.frame, 0, 0, self.drawing.glyphs, only_blank_cells=True)
 
     def _paint_arrows(self) -> None:
@@ -351,43 +365,43 @@ class _ClusterPainter:
             if thick:
                 steep = abs(route[-1][1] - route[0][1]) > abs(route[-1][0] - route[0][0])
                 points += [(x + steep, y + (not steep)) for x, y in points]
-            visible = [point for point in points if _cell(point) not in covered]
-            dots.dots(visible, ink_index(Ink(arrow.role)), rank)
+            visible = [point for point in points if _cell_at(point) not in covered]
+            dots.draw_dots(visible, intern_style(CellStyle(arrow.role)), rank)
         dots.copy_to_frame(frame, 0, 0, glyphs, only_blank_cells=True)
         for arrow, route in drawn:
             self._paint_arrowhead(arrow, route, covered)
         for arrow, route in drawn:
             self._paint_arrow_label(arrow, route)
 
-    def _paint_arrowhead(self, arrow: Arrow, route: Polyline, covered: set[CellXY]) -> None:
-        head = _HEADS[self.drawing.glyphs][_end_quarter_turns(route)]
+    def _paint_arrowhead(self, arrow: Arrow, route: Polyline, occupied_cells: set[CellXY]) -> None:
+        head = _HEADS[self.drawing.glyphs][_final_direction_in_quarter_turns(route)]
         symbol, role = (SETS[self.drawing.glyphs].no, "bad") if arrow.lost else (head, arrow.role)
-        for x, y in map(_cell, reversed(route)):
-            if (x, y) not in covered:
+        for x, y in map(_cell_at, reversed(route)):
+            if (x, y) not in occupied_cells:
                 self.frame.text(x, y, symbol, role, bold=True)
                 self.reserved.append(Box(x, y, 1, 1))
-                covered.add((x, y))
+                occupied_cells.add((x, y))
                 return
 
     def _paint_arrow_label(self, arrow: Arrow, route: Polyline) -> None:
         width = len(arrow.label)
-        cells = [_cell(route[int(len(route) * at)]) for at in (0.5, 0.35, 0.65, 0.2, 0.8)]
+        cells = [_cell_at(route[int(len(route) * at)]) for at in (0.5, 0.35, 0.65, 0.2, 0.8)]
         shifts = [(2, 0), (-width - 1, 0), (3, 0), (-width - 2, 0), (-width // 2, -1)]
         shifts += [(-width // 2, 1), (1, -1), (-width, -1), (1, 1), (-width, 1)]
         places = (Box(x + dx, y + dy, width, 1) for x, y in cells for dx, dy in shifts)
         inside = (box for box in places if self.arena.contains(box))
-        self._label(arrow.label, inside, Ink(arrow.role, bold=True))
+        self._place_label(arrow.label, inside, CellStyle(arrow.role, bold=True))
 
 
 def _centre(box: Box) -> Point:
     return (box.x + box.width / 2) * DOTS_X, (box.y + box.height / 2) * DOTS_Y
 
 
-def _cell(point: Point) -> CellXY:
+def _cell_at(point: Point) -> CellXY:
     return int(point[0] // DOTS_X), int(point[1] // DOTS_Y)
 
 
-def _end_quarter_turns(route: Polyline) -> int:
+def _final_direction_in_quarter_turns(route: Polyline) -> int:
     """Return the direction of the last part of a route, as a number of clockwise quarter turns.
     Zero means that the route points to the right.
     """
@@ -400,10 +414,10 @@ def _trim_to_arrowhead(route: Polyline) -> Polyline:
     arrowhead. The shortened route stops where it enters its last row. Other routes are returned
     unchanged.
     """
-    if not _end_quarter_turns(route) % 2:
+    if not _final_direction_in_quarter_turns(route) % 2:
         return route
-    last_row = _cell(route[-1])[1]
-    end = next((i for i in reversed(range(len(route))) if _cell(route[i])[1] != last_row), None)
+    last_row = _cell_at(route[-1])[1]
+    end = next((i for i in reversed(range(len(route))) if _cell_at(route[i])[1] != last_row), None)
     return route if end is None else (*route[: end + 1], (route[end][0], route[end + 1][1]))
 
 
@@ -430,7 +444,7 @@ def _route_arrow(
     target: Box,
     obstacles: tuple[Box, ...],
     two_way: bool,
-    lost: bool,
+    message_lost: bool,
 ) -> Polyline:
     """Return the points of an arrow between two nodes.
 
@@ -444,9 +458,9 @@ def _route_arrow(
         points: list[Point] = []
         cells: dict[Box, bool] = {}
         for point in _parabola_points(_centre(source), _centre(target), bend):
-            cell = Box(*_cell(point), 1, 1)
+            cell = Box(*_cell_at(point), 1, 1)
             if cell not in cells:
-                if lost and overlaps(cell, split_dividers(area)):
+                if message_lost and overlaps(cell, netsplit_dividers(area)):
                     break
                 cells[cell] = not overlaps(cell, (source, target))
             if cells[cell]:

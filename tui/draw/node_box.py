@@ -63,7 +63,7 @@ class NodeBox(NamedTuple):
     """Whether the node has just joined the ring."""
 
 
-def drawn_area(node: NodeBox, box: Box) -> Box:
+def node_bounds(node: NodeBox, box: Box) -> Box:
     """Return the rectangle that a drawn node covers. A node that is down is drawn as an outline,
     which is larger than the usual filled box.
     """
@@ -74,7 +74,7 @@ def drawn_area(node: NodeBox, box: Box) -> Box:
     return box
 
 
-def node_colours(node: NodeBox) -> tuple[str, str]:
+def text_and_fill_colours(node: NodeBox) -> tuple[str, str]:
     """Return the colour roles for the text and the background of a node's filled box."""
     if node.selected and node.condition == "up":
         return "badge", "selection"
@@ -83,24 +83,28 @@ def node_colours(node: NodeBox) -> tuple[str, str]:
     return "title" if node.condition == "up" else "badge", FILLS[node.condition]
 
 
-def paint_node(frame: Frame, node: NodeBox, box: Box, *, colour: bool, blocks: bool) -> None:
-    """Draw a node. `blocks` says whether the glyph set has half blocks for large letters."""
-    area = drawn_area(node, box)
+def paint_node(
+    frame: Frame, node: NodeBox, box: Box, *, use_colour: bool, block_font: bool
+) -> None:
+    """Draw a node. `block_font` says whether the glyph set has half blocks for large letters."""
+    area = node_bounds(node, box)
     # White alone marks the selection only on a healthy node, and only in colour.
-    pointed = node.selected and not (colour and node.condition == "up")
+    pointed = node.selected and not (use_colour and node.condition == "up")
     if box.height == 1:
-        _paint_chip(frame, node, box, highlighted=pointed, colour=colour)
+        _paint_one_row_node(frame, node, box, highlighted=pointed, use_colour=use_colour)
     elif node.condition == "down":
-        _paint_outlined_node(frame, node, area, highlighted=pointed, blocks=blocks)
+        _paint_outlined_node(frame, node, area, highlighted=pointed, block_font=block_font)
     else:
-        _paint_filled_node(frame, node, box, highlighted=pointed, blocks=blocks)
-    frame.hit(*area, node.name)
+        _paint_filled_node(frame, node, box, highlighted=pointed, block_font=block_font)
+    frame.add_hitbox(*area, node.name)
 
 
-def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, colour: bool) -> None:
-    text_role, fill = node_colours(node)
+def _paint_one_row_node(
+    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, use_colour: bool
+) -> None:
+    text_role, fill = text_and_fill_colours(node)
     text = pad_to_width(f"{node.symbol or ' '}{node.label}", box.width - 1)
-    if node.condition == "down" and not colour:
+    if node.condition == "down" and not use_colour:
         text_role, fill = "bad", ""
     frame.text(box.x, box.y, text, text_role, bg=fill, bold=True)
     if highlighted:
@@ -110,11 +114,11 @@ def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, col
 
 
 def _paint_filled_node(
-    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, blocks: bool
+    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, block_font: bool
 ) -> None:
-    text_role, fill = node_colours(node)
+    text_role, fill = text_and_fill_colours(node)
     rows = [""] * box.height
-    letters = _name_in_block_letters(frame, node.label, box) if blocks else []
+    letters = _name_in_block_letters(frame, node.label, box) if block_font else []
     if letters:
         beside = f" {node.share:5}" if node.share and len(letters[0]) + 6 < box.width else ""
         rows[1:4] = [
@@ -144,10 +148,10 @@ def _paint_filled_node(
 
 
 def _paint_outlined_node(
-    frame: Frame, node: NodeBox, area: Box, *, highlighted: bool, blocks: bool
+    frame: Frame, node: NodeBox, area: Box, *, highlighted: bool, block_font: bool
 ) -> None:
     inner = area.inset(1, 1)
-    letters = _name_in_block_letters(frame, node.label, area) if blocks else []
+    letters = _name_in_block_letters(frame, node.label, area) if block_font else []
     name = f"{node.symbol} {node.label}"
     caption = first_fitting([node.caption.upper()], inner.width)
     rows = [*letters, f"{node.symbol} {caption}"] if letters else [name, caption]
@@ -170,7 +174,7 @@ def _name_in_block_letters(frame: Frame, name: str, box: Box) -> list[str]:
     """
     if box.height < LARGE_ROWS or len(name) > 3 or any(letter not in _FONT for letter in name):
         return []
-    frame.add_large_text(name)
+    frame.add_alt_text(name)
     pixels = [".".join(_FONT[letter].split()[row] for letter in name) for row in range(5)]
     pixels.append("." * len(pixels[0]))
     return [

@@ -39,12 +39,12 @@ class LayoutArea(NamedTuple):
     rotation: float = 0.0
     """Position of the first node, as a fraction of the distance between two nodes."""
 
-    def point(self, angle: float, distance: float) -> Point:
-        """Return a position in dots. `distance` is 0 at the centre and 1 at the edge."""
+    def polar_to_point(self, turns: float, radius_fraction: float) -> Point:
+        """Return a position in dots. `radius_fraction` is 0 at the centre and 1 at the edge."""
         across = self.radius if self.enclosed else min(self.width, 1.5 * self.radius)
         return (
-            self.width * DOTS_X / 2 + distance * across * sin(angle * tau),
-            self.height * DOTS_Y / 2 - distance * self.radius * cos(angle * tau),
+            self.width * DOTS_X / 2 + radius_fraction * across * sin(turns * tau),
+            self.height * DOTS_Y / 2 - radius_fraction * self.radius * cos(turns * tau),
         )
 
     def contains(self, box: Box) -> bool:
@@ -54,7 +54,7 @@ class LayoutArea(NamedTuple):
         dy = max(abs(2 * box.y - self.height), abs(2 * box.bottom - self.height)) * DOTS_Y / 2
         return not self.enclosed or hypot(dx, dy) <= self.radius
 
-    def split_side_index(self, box: Box) -> int:
+    def sector_index_of(self, box: Box) -> int:
         """Return the index of the side of a network split in which a box is drawn. Each side has a
         sector of the circle, and the centre of the box decides.
         """
@@ -62,7 +62,7 @@ class LayoutArea(NamedTuple):
         dy = (2 * box.y + box.height - self.height) * DOTS_Y
         return int((atan2(dx, -dy) / tau - 0.5) % 1.0 * len(self.sides)) % len(self.sides)
 
-    def angle_in_side(self, side: int, fraction: float) -> float:
+    def angle_in_sector(self, sector_index: int, fraction: float) -> float:
         """Convert a position within one side of a network split to an angle on the circle of nodes.
 
         Each side has its own sector of the circle, and the first side is on the left. The angle is
@@ -70,7 +70,7 @@ class LayoutArea(NamedTuple):
         """
         if len(self.sides) == 1:
             return fraction
-        return 0.5 + (side + (fraction if side else 1 - fraction)) / len(self.sides)
+        return 0.5 + (sector_index + (fraction if sector_index else 1 - fraction)) / len(self.sides)
 
 
 def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
@@ -88,7 +88,7 @@ def _box_at(point: Point, width: int, height: int) -> Box:
 
 
 @lru_cache(maxsize=16)
-def split_dividers(area: LayoutArea) -> tuple[Box, ...]:
+def netsplit_dividers(area: LayoutArea) -> tuple[Box, ...]:
     """Return the boxes that mark a network split: first the central label, then each cell of the
     dividing lines.
 
@@ -100,7 +100,7 @@ def split_dividers(area: LayoutArea) -> tuple[Box, ...]:
     cells: dict[Box, None] = {}
     for side in range(len(area.sides) if len(area.sides) <= _WALLS_MAX else 0):
         for step in range(int(area.radius) - 1):
-            x, y = area.point(0.5 + side / len(area.sides), step / area.radius)
+            x, y = area.polar_to_point(0.5 + side / len(area.sides), step / area.radius)
             cells[Box(int((x + 0.01) // DOTS_X), int(y // DOTS_Y), 1, 1)] = None
     return label, *(cell for cell in cells if not overlaps(cell, [label]))
 
@@ -115,7 +115,7 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
         return None
     offset = area.rotation if len(area.sides) == 1 else 0.5
     turns = [
-        area.angle_in_side(side, (index + offset) / size)
+        area.angle_in_sector(side, (index + offset) / size)
         for side, size in enumerate(area.sides)
         for index in range(size)
     ]
@@ -125,17 +125,19 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
     if count <= _TALL_NODES_MAX and area.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
     layouts = (_place_boxes_on_circle(area, turns, width, height) for width, height in sizes)
-    return next((_separate(area, boxes) for boxes in layouts if boxes is not None), None)
+    return next(
+        (_separate_touching_boxes(area, boxes) for boxes in layouts if boxes is not None), None
+    )
 
 
-def _separate(area: LayoutArea, boxes: tuple[Box, ...]) -> tuple[Box, ...]:
+def _separate_touching_boxes(area: LayoutArea, boxes: tuple[Box, ...]) -> tuple[Box, ...]:
     """Move each one-row box that touches a neighbour by one column, if there is room."""
     placed, roomy = list(boxes), area._replace(radius=area.radius + DOTS_X)
     for index, box in enumerate(boxes):
         others = placed[:index] + placed[index + 1 :]
         if box.height == 1 and overlaps(box, others, 1):
             moves = (box._replace(x=box.x + dx) for dx in (1, -1))
-            free = (b for b in moves if not overlaps(b, (*others, *split_dividers(area)), 1))
+            free = (b for b in moves if not overlaps(b, (*others, *netsplit_dividers(area)), 1))
             placed[index] = next(filter(roomy.contains, free), box)
     return tuple(placed)
 
@@ -151,17 +153,19 @@ def _place_boxes_on_circle(
 
     def max_fitting_distance(angle: float) -> float:
         distances = (percent / 100 for percent in range(90, 0, -2))
-        boxes = ((d, reserved(_box_at(area.point(angle, d), width, height))) for d in distances)
+        boxes = (
+            (d, reserved(_box_at(area.polar_to_point(angle, d), width, height))) for d in distances
+        )
         return next((distance for distance, box in boxes if area.contains(box)), 0.0)
 
     limits = [max_fitting_distance(turn) if len(angles) > 1 else 0.0 for turn in angles]
-    walls = split_dividers(area)
+    walls = netsplit_dividers(area)
     # A true circle looks best. Pushing each node out as far as it goes makes room for more.
     for distances in ([min([0.8, *limits])] * len(angles), limits):
         boxes: list[Box] = []
         taken = list(walls)
         for turn, distance in zip(angles, distances, strict=True):
-            box = _box_at(area.point(turn, distance), width, height)
+            box = _box_at(area.polar_to_point(turn, distance), width, height)
             if not area.contains(reserved(box)) or overlaps(reserved(box), taken):
                 break
             boxes.append(box)
@@ -172,7 +176,9 @@ def _place_boxes_on_circle(
         return None
     # As a last resort, let each node leave the circle for a free place nearby. In a small split
     # cluster, a name that touches the band is better than a dot.
-    points = [area.point(turn, distance) for turn, distance in zip(angles, limits, strict=True)]
+    points = [
+        area.polar_to_point(turn, distance) for turn, distance in zip(angles, limits, strict=True)
+    ]
     is_small_split = len(area.sides) > 1 and len(points) <= _TALL_NODES_MAX
     margins = (0, DOTS_X, 2 * DOTS_X) if is_small_split else (0,)
     areas = (area._replace(radius=area.radius + margin) for margin in margins)
@@ -181,11 +187,11 @@ def _place_boxes_on_circle(
 
 
 def _place_boxes_near(
-    area: LayoutArea, points: list[Point], width: int, walls: tuple[Box, ...]
+    area: LayoutArea, points: list[Point], width: int, obstacles: tuple[Box, ...]
 ) -> tuple[Box, ...] | None:
     boxes: list[Box] = []
     for point in points:
-        near = find_free_box_near(area, point, width, [*walls, *boxes], gap=0)
+        near = find_free_box_near(area, point, width, [*obstacles, *boxes], gap=0)
         if near is None:
             return None
         boxes.append(near)
@@ -197,8 +203,8 @@ def spread_node_positions(area: LayoutArea) -> tuple[Point, ...]:
     """Return an evenly spread position for every node, like the seeds of a sunflower."""
     margin = 0.06 if len(area.sides) > 1 else 0.0
     return tuple(
-        area.point(
-            area.angle_in_side(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
+        area.polar_to_point(
+            area.angle_in_sector(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
             0.9 * sqrt(1 - index / size),
         )
         for side, size in enumerate(area.sides)
@@ -215,7 +221,7 @@ def find_free_box_near(
     home = _box_at(point, width, 1)
     for box in nearby_boxes(home, width + 2, 3):
         free = area.contains(box) and not overlaps(box, occupied, gap)
-        if free and area.split_side_index(box) == area.split_side_index(home):
+        if free and area.sector_index_of(box) == area.sector_index_of(home):
             return box
     return None
 
@@ -227,6 +233,6 @@ def nearby_boxes(box: Box, max_dx: int, max_dy: int) -> Iterator[Box]:
 
 
 @lru_cache(maxsize=64)
-def _offsets_nearest_first(columns: int, rows: int) -> list[tuple[int, int]]:
-    shifts = [(dx, dy) for dx in range(-columns, columns + 1) for dy in range(-rows, rows + 1)]
+def _offsets_nearest_first(max_dx: int, max_dy: int) -> list[tuple[int, int]]:
+    shifts = [(dx, dy) for dx in range(-max_dx, max_dx + 1) for dy in range(-max_dy, max_dy + 1)]
     return sorted(shifts, key=lambda shift: hypot(shift[0], 2 * shift[1]))

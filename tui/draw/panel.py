@@ -14,11 +14,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, ColourRole, Frame, Ink, StyledText, ink_index
+from tui.draw.frame import (
+    Button,
+    CellStyle,
+    ColourRole,
+    Frame,
+    NextColumn,
+    StyledText,
+    intern_style,
+)
 from tui.names import TAB_DIGITS, ScreenName
 from tui.view.text_width import clip, text_width
 
-INVERTED: Final = Ink("badge", "accent", bold=True)
+INVERTED: Final = CellStyle("badge", "accent", bold=True)
 """The style of a highlighted mark. A legend entry shows it by starting with the role `INVERTED.fg`."""
 _STATUS_MARGIN: Final = 5
 """Columns that a status needs beside its text: two spaces, a dash on each side and the corner."""
@@ -96,7 +104,7 @@ def paste_with_click_targets(frame: Frame, picture: Frame, x: int, y: int) -> No
     """Copy a picture and its click targets to (x, y)."""
     frame.paste(picture, x, y)
     for hit in picture.hits:
-        frame.hit(x + hit.x, y + hit.y, hit.width, hit.height, hit.target)
+        frame.add_hitbox(x + hit.x, y + hit.y, hit.width, hit.height, hit.target)
 
 
 def paint_panel(
@@ -110,7 +118,7 @@ def paint_panel(
     status_role: ColourRole = "muted",
     legend: Sequence[StyledText] = (),
     border: ColourRole = "border",
-) -> Box:
+) -> RemainingBox:
     """Draw a panel's border and return the content area, which has a margin of one column.
 
     A click on the title opens `tab`. `status` lists alternative wordings of one label, longest
@@ -136,12 +144,12 @@ def _paint_border(frame: Frame, box: Box, role: ColourRole) -> None:
     line = "─" * (box.width - 2)
     frame.text(box.x, box.y, f"╭{line}╮", role)
     frame.text(box.x, box.bottom - 1, f"╰{line}╯", role)
-    ink = ink_index(Ink(role))
+    ink = intern_style(CellStyle(role))
     for x in (box.x, box.right - 1):
-        frame.vertical(x, box.y + 1, box.height - 2, "│", ink)
+        frame.vertical_line(x, box.y + 1, box.height - 2, "│", ink)
 
 
-def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> int:
+def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> NextColumn:
     """Draw a panel's title after the number of its tab, and return the next column."""
     digit = f" {TAB_DIGITS[tab]}" if tab is not None and tab in TAB_DIGITS else ""
     room = box.width - 4 - len(digit)
@@ -152,7 +160,7 @@ def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> 
     x = frame.text(box.x + 1, box.y, digit, "accent", bold=True)
     x = frame.text(x, box.y, f" {title} ", "title", bold=True)
     if tab is not None:
-        frame.hit(box.x + 1, box.y, x - box.x - 1, 1, Button(tab))
+        frame.add_hitbox(box.x + 1, box.y, x - box.x - 1, 1, Button(tab))
     return x
 
 
@@ -160,11 +168,11 @@ def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None
     x, y = box.x + 1, box.bottom - 1
     for entry in entries:
         if x + sum(text_width(text) for text, _ in entry) + 2 < box.right - 1:
-            start, x = x + 1, frame.runs(x, y, [(" ", ""), *entry, (" ", "")])
+            start, x = x + 1, frame.write_spans(x, y, [(" ", ""), *entry, (" ", "")])
             if entry and entry[0][1] == INVERTED.fg:
                 frame.text(start, y, entry[0][0], INVERTED.fg, bg=INVERTED.bg, bold=True)
 
 
-def paint_badge(frame: Frame, x: int, y: int, text: str, role: ColourRole) -> int:
+def paint_badge(frame: Frame, x: int, y: int, text: str, role: ColourRole) -> NextColumn:
     """Draw a label on a coloured background, and return the next column."""
     return frame.text(x, y, f" {text} ", "badge", bg=role, bold=True)

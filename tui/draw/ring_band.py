@@ -16,13 +16,13 @@ from typing import Final, Literal, NamedTuple
 from tui.draw.frame import (
     DOTS_X,
     DOTS_Y,
+    CellStyle,
     CellXY,
     Frame,
-    Ink,
     Point,
     StyledSpan,
     dot_pattern,
-    ink_index,
+    intern_style,
 )
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet
@@ -60,7 +60,7 @@ class Segment(NamedTuple):
     start: float
     mark: str = ""
     """A character or a few that identify the owner, drawn beside the segment."""
-    ink: Ink = Ink("faint")
+    ink: CellStyle = CellStyle("faint")
 
 
 class RingGeometry(NamedTuple):
@@ -91,12 +91,12 @@ class RingGeometry(NamedTuple):
     def centre(self) -> Point:
         return self.width * DOTS_X / 2, self.height * DOTS_Y / 2
 
-    def cell_at(self, angle: float) -> CellXY:
+    def cell_at(self, turns: float) -> CellXY:
         """Return the cell at a position on the ring, halfway between its inner and outer edge.
-        `angle` is a fraction of the full circle.
+        `turns` is a fraction of the full circle.
         """
         (x, y), radius = self.centre, self.radius - self.thickness / 2
-        x, y = x + radius * sin(angle * tau), y - radius * cos(angle * tau)
+        x, y = x + radius * sin(turns * tau), y - radius * cos(turns * tau)
         return int(x // DOTS_X), int(y // DOTS_Y)
 
 
@@ -113,11 +113,11 @@ def legend_swatch(arc: Arc, glyphs: GlyphSet) -> StyledSpan:
 
 
 @lru_cache(maxsize=8)
-def _ring_cells(band: RingGeometry) -> list[_RingCell]:
+def _ring_cells(ring: RingGeometry) -> list[_RingCell]:
     """Return the cells that the ring covers, in clockwise order."""
-    (centre_x, centre_y), outer, inner = band.centre, band.radius, band.inner_radius
+    (centre_x, centre_y), outer, inner = ring.centre, ring.radius, ring.inner_radius
     depths: list[tuple[Point, float]] = []
-    for y in range(band.height * DOTS_Y):
+    for y in range(ring.height * DOTS_Y):
         dy = y + 0.5 - centre_y
         if abs(dy) >= outer:
             continue
@@ -130,12 +130,12 @@ def _ring_cells(band: RingGeometry) -> list[_RingCell]:
 
     def dots_within_depth(limit: float) -> dict[int, int]:
         points = (point for point, depth in depths if depth <= limit)
-        return dict(dot_pattern(band.width, band.height, points))
+        return dict(dot_pattern(ring.width, ring.height, points))
 
-    half, line = dots_within_depth(band.thickness / 2), dots_within_depth(1.0)
+    half, line = dots_within_depth(ring.thickness / 2), dots_within_depth(1.0)
     cells: list[_RingCell] = []
-    for number, full in dots_within_depth(band.thickness).items():
-        y, x = divmod(number, band.width)
+    for number, full in dots_within_depth(ring.thickness).items():
+        y, x = divmod(number, ring.width)
         turn = atan2((x + 0.5) * DOTS_X - centre_x, centre_y - (y + 0.5) * DOTS_Y) / tau % 1.0
         dots: dict[Weight, int] = {
             "full": full,
@@ -147,38 +147,44 @@ def _ring_cells(band: RingGeometry) -> list[_RingCell]:
     return sorted(cells, key=lambda cell: cell.turn)
 
 
-def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet, mask: int) -> str:
-    dots = cell.dots[weight] & mask
+def _cell_glyph(cell: _RingCell, line_weight: Weight, glyphs: GlyphSet, dot_mask: int) -> str:
+    dots = cell.dots[line_weight] & dot_mask
     if glyphs == "braille":
         return chr(_BRAILLE + dots) if dots else " "
-    if glyphs == "ascii" or weight in ("line", "broken"):
-        return _SWATCHES[glyphs][weight] if (cell.dots["full"] & mask).bit_count() >= 4 else " "
+    if glyphs == "ascii" or line_weight in ("line", "broken"):
+        return (
+            _SWATCHES[glyphs][line_weight]
+            if (cell.dots["full"] & dot_mask).bit_count() >= 4
+            else " "
+        )
     upper, lower = (dots & _UPPER_DOTS).bit_count() >= 2, (dots & ~_UPPER_DOTS).bit_count() >= 2
     return " ▀▄█"[upper + 2 * lower]
 
 
 @lru_cache(maxsize=8)
-def _segment_dots(band: RingGeometry, starts: tuple[float, ...]) -> dict[CellXY, int]:
+def _dot_masks_with_gaps(ring: RingGeometry, gap_angles: tuple[float, ...]) -> dict[CellXY, int]:
     """Return the dots of each cell that remain when a gap is left at the start of each segment.
     A tiny segment has no gap, which would hide it.
     """
-    (centre_x, centre_y), length = band.centre, tau * (band.radius - band.thickness / 2)
-    gap = min(3.0, max(1.0, length / len(starts) / 4)) / length
+    (centre_x, centre_y), length = ring.centre, tau * (ring.radius - ring.thickness / 2)
+    gap = min(3.0, max(1.0, length / len(gap_angles) / 4)) / length
     points: list[Point] = []
-    for cell in _ring_cells(band):
+    for cell in _ring_cells(ring):
         for x in range(cell.x * DOTS_X, (cell.x + 1) * DOTS_X):
             for y in range(cell.y * DOTS_Y, (cell.y + 1) * DOTS_Y):
                 turn = atan2(x + 0.5 - centre_x, centre_y - y - 0.5) / tau % 1.0
-                index = bisect_right(starts, turn) - 1
-                is_tiny = (starts[(index + 1) % len(starts)] - starts[index]) % 1.0 < 2 * gap
-                if is_tiny or (turn - starts[index]) % 1.0 >= gap:
+                index = bisect_right(gap_angles, turn) - 1
+                is_tiny = (
+                    gap_angles[(index + 1) % len(gap_angles)] - gap_angles[index]
+                ) % 1.0 < 2 * gap
+                if is_tiny or (turn - gap_angles[index]) % 1.0 >= gap:
                     points.append((x, y))
-    pattern = dot_pattern(band.width, band.height, points)
-    return {(number % band.width, number // band.width): dots for number, dots in pattern}
+    pattern = dot_pattern(ring.width, ring.height, points)
+    return {(number % ring.width, number // ring.width): dots for number, dots in pattern}
 
 
 @lru_cache(maxsize=16)
-def mark_boxes(width: int, height: int, segments: tuple[Segment, ...]) -> tuple[Box, ...]:
+def segment_label_boxes(width: int, height: int, segments: tuple[Segment, ...]) -> tuple[Box, ...]:
     """Return the place of each segment's mark, outside a band with a margin of one row. The result
     is empty unless every mark fits beside its segment.
     """
@@ -212,10 +218,13 @@ def mark_boxes(width: int, height: int, segments: tuple[Segment, ...]) -> tuple[
 
 @lru_cache(maxsize=8)
 def draw_ring(
-    band: RingGeometry, arcs: tuple[Arc, ...], glyphs: GlyphSet, segments: tuple[Segment, ...] = ()
+    geometry: RingGeometry,
+    arcs: tuple[Arc, ...],
+    glyphs: GlyphSet,
+    segments: tuple[Segment, ...] = (),
 ) -> Frame:
     """Return a cached frame with the ring of partitions. The marks need a band with a margin."""
-    frame, cells = Frame(band.width, band.height), _ring_cells(band)
+    frame, cells = Frame(geometry.width, geometry.height), _ring_cells(geometry)
     if not arcs or not cells:
         return frame
     partitions = [int(cell.turn * len(arcs)) % len(arcs) for cell in cells]
@@ -228,13 +237,19 @@ def draw_ring(
     is_solid = all(arc.weight in ("full", "half") for arc in arcs)
     dots_min = _SEGMENT_DOTS_MIN if is_solid else _MARKED_DOTS_MIN
     dots_min *= 1 if glyphs == "braille" else 3  # Other glyph sets can leave out only whole cells.
-    is_cut = 1 < len(segments) <= tau * band.radius / dots_min
-    kept = _segment_dots(band, tuple(segment.start for segment in segments)) if is_cut else {}
+    is_cut = 1 < len(segments) <= tau * geometry.radius / dots_min
+    kept = (
+        _dot_masks_with_gaps(geometry, tuple(segment.start for segment in segments))
+        if is_cut
+        else {}
+    )
     for cell, arc in zip(cells, shown, strict=True):
         mask = kept.get((cell.x, cell.y), 0) if is_cut else 0xFF
         if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
-            frame.put(cell.x, cell.y, character, ink_index(Ink(arc.role)))
-    boxes = mark_boxes(band.width, band.height, segments) if band.margin else ()
+            frame.set_cell(cell.x, cell.y, character, intern_style(CellStyle(arc.role)))
+    boxes = (
+        segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()
+    )
     for box, (_, mark, ink) in zip(boxes, segments, strict=False):
         frame.text(box.x, box.y, mark, ink.fg, bg=ink.bg, bold=ink.bold)
     return frame

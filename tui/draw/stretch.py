@@ -21,19 +21,21 @@ class TimeBuckets(NamedTuple):
         return self.number * self.width_us
 
 
-def history_buckets(start_us: int, now: int, columns: int, interval_us: int = 0) -> TimeBuckets:
+def history_buckets(
+    start_us: int, now: int, columns: int, sample_interval_us: int = 0
+) -> TimeBuckets:
     """Divide a chart's history into equal time slots.
 
     The history runs from the first sample until now. There are at most `columns` slots, and each is
-    at least `interval_us` long.
+    at least `sample_interval_us` long.
     """
-    sampled_us = max(1, round(interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
+    sampled_us = max(1, round(sample_interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
     needed_us = min(SPAN_US, now - start_us) // max(1, columns - 1)
     width_us = max(sampled_us, -(-needed_us // _SLOT_STEP_US) * _SLOT_STEP_US)
     elapsed = now // width_us - start_us // width_us + 1
     return TimeBuckets(max(1, min(elapsed, SPAN_US // width_us, columns)), width_us)
 
 
-def stretched(series: Series, columns: int) -> Series:
+def stretch_to_width(series: Series, columns: int) -> Series:
     """Stretch a series to one value per column by repeating its values."""
     return [series[column * len(series) // columns] for column in range(columns)] if series else []

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from rich.color import Color
 
-from tui.draw.frame import QUADRANTS, Frame, Ink, ink_at
+from tui.draw.frame import QUADRANTS, CellStyle, Frame, style_by_id
 from tui.draw.themes import Palette, Theme
 from tui.view.text_width import SECOND_HALF
 
@@ -50,7 +50,7 @@ def svg_document(frame: Frame, palette: Palette, content: str, description: str 
     desc = f"<desc>{escape(description)}</desc>" if description else ""
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" role="img">{desc}'
-        f'<rect width="{width}" height="{height}" fill="{background(palette)}"/>'
+        f'<rect width="{width}" height="{height}" fill="{background_hex(palette)}"/>'
         f'<g font-family="monospace" font-size="{FONT}" xml:space="preserve">{content}</g></svg>'
     )
 
@@ -59,23 +59,23 @@ def row_to_svg(frame: Frame, y: int, theme: Theme) -> str:
     return "".join(svg_element(run, y) for run in text_runs(frame, y, theme))
 
 
-def background(palette: Palette) -> str:
-    return _hex_colour(Theme("truecolor", palette).colours(Ink())[1])
+def background_hex(palette: Palette) -> str:
+    return _hex_colour(Theme("truecolor", palette).fg_and_bg_colours(CellStyle())[1])
 
 
 def text_runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
     """Yield one row of a frame as groups of adjacent cells with the same style, from left to right.
     A group's background comes before its text.
     """
-    x, plain = 0, theme.colours(Ink())[1]
-    cells = frame.row(y)
+    x, plain = 0, theme.fg_and_bg_colours(CellStyle())[1]
+    cells = frame.row_cells(y)
     for index, run in groupby(frame.inks[y]):
         count = len(list(run))
-        ink = ink_at(index)
-        foreground, background_colour = theme.colours(ink)
+        ink = style_by_id(index)
+        foreground, background_colour = theme.fg_and_bg_colours(ink)
         if background_colour != plain:
             yield TextRun(x, count, "", _hex_colour(background_colour))
-        for start, end in _text_spans(cells, x, x + count):
+        for start, end in _text_column_ranges(cells, x, x + count):
             yield TextRun(
                 start, end - start, "".join(cells[start:end]), _hex_colour(foreground), ink.bold
             )
@@ -123,7 +123,7 @@ def _block_glyph_path(run: TextRun, y: int) -> str:
 _WORDS: Final = re.compile("(?:W_?)+|[.](?: ?[.])*")
 
 
-def _text_spans(cells: list[str], start: int, end: int) -> Iterator[tuple[int, int]]:
+def _text_column_ranges(cells: list[str], start: int, end: int) -> Iterator[tuple[int, int]]:
     """Yield the first column and the end of each piece of text between two columns.
 
     Text is split at two or more spaces. Wide characters form pieces of their own, because stretching a

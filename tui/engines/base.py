@@ -20,7 +20,7 @@ from tui.engines.checks import (
     SETTLE_US,
     check_missing_members,
     check_versions,
-    partial_view_finding,
+    partial_polling_findings,
     unknown_addresses,
 )
 from tui.engines.errors import PollError, SystemWording, classify_connection_error
@@ -133,7 +133,7 @@ class PollingAdapter(ABC, Generic[Reply]):
             {row.name: row for row in rows},
             {name: error.detail for name, error in errors.items()},
             replace(self.info, every_us=every_us),
-            (*mark_clients_served(findings, candidates), *partial_view_finding(endpoints)),
+            (*mark_clients_served(findings, candidates), *partial_polling_findings(endpoints)),
             unsettled,
             failures={name: error.kind for name, error in errors.items()},
             evidence=self.evidence(replies, errors) if replies else None,
@@ -144,7 +144,7 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     async def look(self, every_us: int) -> Poll:
         """Poll the cluster once."""
-        poll = await self.report(await self.poller.poll(), every_us)
+        poll = await self.report(await self.poller.poll_due_endpoints(), every_us)
         diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
         if diagnoses != self._diagnoses:
             self._diagnoses = diagnoses
@@ -155,7 +155,7 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     async def wait(self) -> None:
         """Wait until the next poll is due."""
-        await self.poller.wait()
+        await self.poller.wait_until_due()
 
     @property
     def failure(self) -> PollError | None:

@@ -19,14 +19,14 @@ SETTLE_US: Final = 1_000_000
 
 
 def check_missing_members(
-    rows: Mapping[NodeId, PolledNode], errors: Mapping[NodeId, PollError]
+    replies: Mapping[NodeId, PolledNode], errors: Mapping[NodeId, PollError]
 ) -> Iterator[CandidateFinding]:
     """Report members that can't be polled although all their peers consider them alive.
 
     `tui.status` reports the members that peers suspect or that refuse connections.
     """
     for name, error in sorted(errors.items()):
-        if reported_states(rows, name) != {MemberState.ALIVE} or error.kind == "refused":
+        if reported_states(replies, name) != {MemberState.ALIVE} or error.kind == "refused":
             continue
         cause = "peers report it as alive"
         if error.kind == "timeout":
@@ -101,7 +101,7 @@ def unreachable_members_finding(names: Sequence[NodeId]) -> Finding:
     )
 
 
-def partial_view_finding(
+def partial_polling_findings(
     endpoints: Sequence[Endpoint[Reply]], unpolled_note: str = "the other nodes are not polled"
 ) -> tuple[Finding, ...]:
     """Return a notice if the cluster is too large to compare the member lists of all its nodes."""

@@ -64,7 +64,7 @@ class SystemWording(NamedTuple):
     """Whether the connection uses TLS, or None if the system has no scheme for TLS."""
 
     @property
-    def a_server(self) -> str:
+    def server_with_article(self) -> str:
         """Return `server` preceded by "a" or "an"."""
         return f"{'an' if self.server[0].lower() in 'aeiou' else 'a'} {self.server}"
 
@@ -117,4 +117,6 @@ def classify_connection_error(
     if isinstance(error, OSError) and error.errno:
         return PollError(classify_errno(error.errno), f"{no_server} ({describe_os_error(error)})")
     hint = f"; if it requires TLS, use {terms.scheme}s://" if terms.tls is False else ""
-    return PollError("wrong-protocol", f"{address} responded, but not as {terms.a_server}{hint}")
+    return PollError(
+        "wrong-protocol", f"{address} responded, but not as {terms.server_with_article}{hint}"
+    )

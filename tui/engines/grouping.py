@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import TypeVar
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
@@ -17,5 +17,5 @@ def group_pairs(pairs: Iterable[tuple[Key, Value]]) -> dict[Key, list[Value]]:
     return groups
 
 
-def ordered(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
-    return tuple(sorted(dict.fromkeys(names), key=natural_order))
+def sort_nodes(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+    return tuple(sorted(dict.fromkeys(names), key=natural_sort_key))

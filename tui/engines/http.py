@@ -109,7 +109,7 @@ class HttpClient:
         if status >= 500:
             detail = f"{address} returned HTTP {status} for {path.partition('?')[0]}"
             raise PollError("not-ready", detail + response.reason)
-        detail = f"{address} responded, but not as {self._terms.a_server}"
+        detail = f"{address} responded, but not as {self._terms.server_with_article}"
         if status != 200:
             raise PollError("wrong-protocol", f"{detail} (HTTP {status})")
         try:
@@ -144,13 +144,13 @@ class HttpClient:
                 response = await self._send(method, address, path, body, headers)
                 return self._check_login(address, response)
         if not self._accepted[address]:
-            raise _rejected_password(address)
+            raise _wrong_password_error(address)
         return self._check_login(address, await self._send(method, address, path, body, headers))
 
     def _check_login(self, address: Address, response: HttpResponse) -> HttpResponse:
         if response.status == 401:
             self._accepted[address] = False
-            raise _rejected_password(address)
+            raise _wrong_password_error(address)
         self._accepted.setdefault(address, True)
         return response
 
@@ -186,7 +186,7 @@ class HttpClient:
                     content += chunk
                     if len(content) > self._response_bytes_max:
                         detail = f"the response from {address} is too large for "
-                        raise PollError("wrong-protocol", detail + self._terms.a_server)
+                        raise PollError("wrong-protocol", detail + self._terms.server_with_article)
                 return HttpResponse(response.status, bytes(content))
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise classify_http_error(address, error, self._terms) from None
@@ -197,7 +197,7 @@ class HttpClient:
             await session.close()
 
 
-def _rejected_password(address: Address) -> PollError:
+def _wrong_password_error(address: Address) -> PollError:
     return PollError("auth", f"{address} rejected the user name or password")
 
 

@@ -114,14 +114,14 @@ class Endpoint(Generic[Reply]):
     """The polling state of one node."""
 
     def __init__(
-        self, addresses: Sequence[Address], on_change: Callable[[], None], *, listed: bool
+        self, addresses: Sequence[Address], on_change: Callable[[], None], *, is_seed: bool
     ) -> None:
         self.addresses = addresses
         self.address = addresses[0]
         """The address that is polled. It moves through `addresses` until the node responds."""
-        self.listed = listed
+        self.listed = is_seed
         """Whether the user specified the address."""
-        self.primary = listed
+        self.primary = is_seed
         self.id = ""
         """The node's ID according to its last reply, or else according to its peers."""
         self.reply: Reply | None = None
@@ -149,7 +149,7 @@ class Endpoint(Generic[Reply]):
         """The factor by which the delay before the next retry is multiplied."""
 
     @property
-    def pending(self) -> bool:
+    def has_pending_request(self) -> bool:
         """Whether a request is in progress."""
         return self._task is not None
 
@@ -188,7 +188,8 @@ class Poller(Generic[Reply]):
     ) -> None:
         self.schedule = schedule
         self.endpoints: list[Endpoint[Reply]] = [
-            Endpoint([address], self.wake, listed=True) for address in dict.fromkeys(addresses)
+            Endpoint([address], self.start_fast_polling_now, is_seed=True)
+            for address in dict.fromkeys(addresses)
         ]
         self.polls = 0
         """Number of completed polls."""
@@ -215,7 +216,7 @@ class Poller(Generic[Reply]):
         `Schedule.fast_for_s`).
         """
         seconds = self.schedule.fast_for_s if seconds is None else seconds
-        self._fast_until = max(self._fast_until, _now() + seconds)
+        self._fast_until = max(self._fast_until, _now_s() + seconds)
 
     @property
     def is_polling_slowly(self) -> bool:
@@ -228,30 +229,30 @@ class Poller(Generic[Reply]):
         """
         self._include_all = True
 
-    def wake(self) -> None:
+    def start_fast_polling_now(self) -> None:
         """Start fast polling without waiting for the end of the slow interval."""
         self.extend_fast_polling()
         self._woken.set()
 
-    async def wait(self) -> None:
+    async def wait_until_due(self) -> None:
         """Wait until the next poll is due.
 
         If you call `poll` without calling this method first, the poll includes all primary nodes.
         """
         self._woken.clear()
-        if _now() >= self._fast_until:
+        if _now_s() >= self._fast_until:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(self._began_at + self.schedule.slow_s):
                     await self._woken.wait()
-        await asyncio.sleep(max(0.0, self._began_at + self.schedule.fast_s - _now()))
-        self._sample_next = _now() >= self._fast_until
+        await asyncio.sleep(max(0.0, self._began_at + self.schedule.fast_s - _now_s()))
+        self._sample_next = _now_s() >= self._fast_until
 
     # --- Polling -----------------------------------------------------------------------------------
 
-    async def poll(self) -> list[Endpoint[Reply]]:
+    async def poll_due_endpoints(self) -> list[Endpoint[Reply]]:
         """Poll the nodes that are due, and return those that sent a new reply."""
-        await self._release(self._retired)
-        self._began_at, self.changed = _now(), False
+        await self._close_endpoints(self._retired)
+        self._began_at, self.changed = _now_s(), False
         self.sampling, self._sample_next = self._sample_next, False
         responded: set[Endpoint[Reply]] = set()
         if self.sampling:
@@ -260,7 +261,9 @@ class Poller(Generic[Reply]):
                 e for e in self.endpoints if self._include_all and e.primary and e not in sample
             ]
             turns = {e: e._polled_at for e in others if self._is_due(e)}
-            await self._run_round([*sample, *turns, *self._secondary_endpoints()], responded)
+            await self._poll_and_discover(
+                [*sample, *turns, *self._secondary_endpoints()], responded
+            )
             # A node that was polled out of turn keeps its turn, so that its metrics stay regular.
             for endpoint, polled_at in turns.items():
                 endpoint._polled_at = polled_at
@@ -275,21 +278,21 @@ class Poller(Generic[Reply]):
                 if number and not due:
                     break
                 polled.update(due)
-                await self._run_round(due, responded)
+                await self._poll_and_discover(due, responded)
         if self.changed and self.polls:
             self.extend_fast_polling()
         self.polls, self._include_all = self.polls + 1, False
         return [e for e in self.endpoints if e in responded and e.error is None]
 
     def _is_due(self, endpoint: Endpoint[Reply]) -> bool:
-        if endpoint.pending:
+        if endpoint.has_pending_request:
             return False
         if endpoint.error is None:
             return True
-        if _now() < self._fast_until:
+        if _now_s() < self._fast_until:
             endpoint._backoff = min(endpoint._backoff, 1.0)
         delay_s = min(self.schedule.retry_s * endpoint._backoff, self.schedule.retry_max_s)
-        return endpoint.error.retry and _now() >= endpoint._failed_at + delay_s
+        return endpoint.error.retry and _now_s() >= endpoint._failed_at + delay_s
 
     def _select_slow_poll_endpoints(self) -> list[Endpoint[Reply]]:
         """Select the nodes for a poll at the slow interval.
@@ -303,7 +306,7 @@ class Poller(Generic[Reply]):
         share = schedule.slow_s / max(schedule.refresh_s, schedule.slow_s)
         count, self._turns = divmod(self._turns + len(working) * share, 1)
         # If this process was delayed, the nodes that missed their turn don't wait any longer.
-        missed_at = _now() - schedule.refresh_s - schedule.slow_s
+        missed_at = _now_s() - schedule.refresh_s - schedule.slow_s
         count = max(1, int(count), sum(e._polled_at < missed_at for e in working))
         return [*working[:count], *(e for e in due if e.error is not None)]
 
@@ -312,10 +315,12 @@ class Poller(Generic[Reply]):
         due = [e for e in self.endpoints if count and not e.primary and self._is_due(e)]
         return sorted(due, key=lambda e: e._polled_at)[:count] if self.polls else due
 
-    async def _run_round(self, due: list[Endpoint[Reply]], responded: set[Endpoint[Reply]]) -> None:
+    async def _poll_and_discover(
+        self, due: list[Endpoint[Reply]], responded: set[Endpoint[Reply]]
+    ) -> None:
         """Send requests, collect every finished request, and discover new nodes."""
         for endpoint in due:
-            endpoint._polled_at, endpoint._started_at = _now(), inf
+            endpoint._polled_at, endpoint._started_at = _now_s(), inf
             endpoint._task = asyncio.create_task(self._fetch(endpoint), name=endpoint.address)
         if tasks := [e._task for e in due if e._task is not None]:
             if self.polls:
@@ -359,7 +364,7 @@ class Poller(Generic[Reply]):
         schedule = self.schedule
         async with self._slots:
             client = endpoint._client = endpoint._client or self._plugin.connect(endpoint)
-            started_at = endpoint._started_at = _now()
+            started_at = endpoint._started_at = _now_s()
             timeout_s = self._time_limit_s(endpoint, schedule.timeout_s)
             try:
                 async with asyncio.timeout(
@@ -375,14 +380,14 @@ class Poller(Generic[Reply]):
                 return self._plugin.classify(endpoint, error)
             endpoint._timeout = None
             was_overdue = endpoint.error is not None and endpoint.error.kind == "timeout"
-            if was_overdue or _now() - max(started_at, endpoint._started_at) > schedule.overdue_s:
-                endpoint._late_at = _now()
+            if was_overdue or _now_s() - max(started_at, endpoint._started_at) > schedule.overdue_s:
+                endpoint._late_at = _now_s()
             if not endpoint.primary:
                 await client.close()
             return reply
 
     def _time_limit_s(self, endpoint: Endpoint[Reply], default_s: float) -> float:
-        was_late = _now() - endpoint._late_at < LATE_MEMORY_S
+        was_late = _now_s() - endpoint._late_at < LATE_MEMORY_S
         return self.schedule.late_timeout_s if was_late else default_s
 
     def _mark_if_overdue(self, endpoint: Endpoint[Reply]) -> HasChanged:
@@ -392,7 +397,7 @@ class Poller(Generic[Reply]):
         endpoint already had an error.
         """
         limit_s = self._time_limit_s(endpoint, self.schedule.overdue_s)
-        waited_s = _now() - endpoint._started_at
+        waited_s = _now_s() - endpoint._started_at
         if endpoint.error is not None:
             return False
         if waited_s <= limit_s:
@@ -420,7 +425,7 @@ class Poller(Generic[Reply]):
         """
         previous, endpoint.error = endpoint.error, error
         endpoint.failures += 1
-        endpoint._failed_at = _now()
+        endpoint._failed_at = _now_s()
         endpoint._backoff = min(2 * endpoint._backoff, 64.0) if endpoint.failures > 1 else 1.0
         endpoint._backoff = endpoint._backoff or 1.0
         if previous is None and error.kind == "closed" and endpoint.reply is not None:
@@ -457,7 +462,9 @@ class Poller(Generic[Reply]):
                 endpoint = next((by_address[a] for a in addresses if a in by_address), None)
                 # The user can list a member by an address that it doesn't announce.
                 if endpoint is None and (handled or peer.id not in ids):
-                    endpoint = Endpoint[Reply](addresses, self.wake, listed=False)
+                    endpoint = Endpoint[Reply](
+                        addresses, self.start_fast_polling_now, is_seed=False
+                    )
                     self.endpoints.append(endpoint)
                     by_address |= dict.fromkeys(addresses, endpoint)
                 if endpoint is not None and endpoint.reply is None:
@@ -468,14 +475,16 @@ class Poller(Generic[Reply]):
             )
             self._announced = {id_: seen for id_, seen in self._announced.items() if id_ in listed}
 
-    def misdirected_members(self) -> Iterator[tuple[Endpoint[Reply], Endpoint[Reply]]]:
+    def misrouted_member_and_actual_pairs(
+        self,
+    ) -> Iterator[tuple[Endpoint[Reply], Endpoint[Reply]]]:
         """Yield each member without an endpoint whose announced address leads to another node. The
         pair has an unpolled endpoint for the member, and the endpoint of that node.
         """
         working = {e.address: e for e in self.endpoints if e.reply is not None and e.error is None}
         for id_ in sorted(self._announced.keys() - {e.id for e in self.endpoints}):
             if addresses := sorted(working.keys() & {*chain(*self._announced[id_])}):
-                member = Endpoint[Reply](addresses, self.wake, listed=False)
+                member = Endpoint[Reply](addresses, self.start_fast_polling_now, is_seed=False)
                 member.id = id_
                 yield member, working[member.address]
 
@@ -503,9 +512,9 @@ class Poller(Generic[Reply]):
 
     async def close(self) -> None:
         """Cancel all requests and close all connections."""
-        await self._release([*self._retired, *self.endpoints])
+        await self._close_endpoints([*self._retired, *self.endpoints])
 
-    async def _release(self, endpoints: list[Endpoint[Reply]]) -> None:
+    async def _close_endpoints(self, endpoints: list[Endpoint[Reply]]) -> None:
         self._retired = []
         if not endpoints:
             return
@@ -516,26 +525,26 @@ class Poller(Generic[Reply]):
         await asyncio.gather(*(e._client.close() for e in endpoints if e._client is not None))
 
 
-def _now() -> float:
+def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _is_obsolete(endpoint: Endpoint[Reply], listed: Mapping[str, set[Address]]) -> bool:
+def _is_obsolete(endpoint: Endpoint[Reply], addresses_by_id: Mapping[str, set[Address]]) -> bool:
     """Return whether the endpoint of a failed node is obsolete.
 
     An endpoint is obsolete if the node is not a member. It is also obsolete if it has never
     responded and the node is now listed only at other addresses.
     """
-    if endpoint.id not in listed:
+    if endpoint.id not in addresses_by_id:
         return True
-    return endpoint.reply is None and listed[endpoint.id].isdisjoint(endpoint.addresses)
+    return endpoint.reply is None and addresses_by_id[endpoint.id].isdisjoint(endpoint.addresses)
 
 
-def _usable_addresses(peer: Peer, source: Address) -> list[Address]:
+def _usable_addresses(peer: Peer, reporter_address: Address) -> list[Address]:
     """Return the addresses at which a peer can be polled.
 
-    Loopback addresses are omitted unless `source`, the node that reported the peer, is itself at a
+    Loopback addresses are omitted unless `reporter_address`, the node that reported the peer, is itself at a
     loopback address.
     """
-    is_local = source.startswith(LOOPBACK)
+    is_local = reporter_address.startswith(LOOPBACK)
     return [address for address in peer.addresses if is_local or not address.startswith(LOOPBACK)]

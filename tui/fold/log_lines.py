@@ -58,15 +58,20 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from tui.fold.draft import ViewDraft
-from tui.fold.observed import Observation, observation_phrase
-from tui.status.state.legacy_findings import upgrade
+from tui.fold.observed import Observation, describe_observed_change
+from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import traits_of
-from tui.status.text.event_log import WAYS, fault_sentence, slots_phrase, transport_fault_text
-from tui.status.text.finding_text import describe, mid_sentence
-from tui.view.format import Phrase, counted, duration, joined, latency, size
+from tui.status.text.event_log import (
+    WAYS,
+    describe_slot_change,
+    fault_sentence,
+    transport_fault_text,
+)
+from tui.status.text.finding_text import describe_finding, uncapitalize
+from tui.view.format import Phrase, counted, duration, format_bytes, joined, latency
 from tui.view.model import LAB, OBSERVER, Belief
 
 MANY_HINTS: Final = 50
@@ -114,7 +119,7 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
             where = "its member list" if polled else "the ring"
             return Phrase(f"removed {name} from {where}{source}", "warn" if polled else "bad")
         case MemberState.LEFT:
-            if payload.claim.forgotten and not polled:
+            if payload.claim.is_forcibly_removed and not polled:
                 return Phrase(
                     f"removed {name} permanently (requested on {payload.claim.accuser})", "warn"
                 )
@@ -122,20 +127,20 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
 
 
 def _describe_member_alive(
-    payload: MemberChanged, old: Belief | None, source: str
+    payload: MemberChanged, old: Belief | None, source_suffix: str
 ) -> Phrase | None:
     name = payload.claim.name
     if old is None:
-        return Phrase(f"discovered {name}{source}")
+        return Phrase(f"discovered {name}{source_suffix}")
     if payload.claim.epoch > old.epoch:
-        return Phrase(f"saw {name} rejoin after a restart{source}", "good")
+        return Phrase(f"saw {name} rejoin after a restart{source_suffix}", "good")
     if old.state is MemberState.ALIVE:
         return None
-    return Phrase(f"marked {name} as alive again{source}", "good")
+    return Phrase(f"marked {name} as alive again{source_suffix}", "good")
 
 
 def describe_missed_probe(payload: ProbeMissed, *_: object) -> Phrase:
-    asked = joined(sorted(payload.asked, key=natural_order))
+    asked = joined(sorted(payload.asked, key=natural_sort_key))
     helpers = f", and asked {asked} to try" if payload.asked else ""
     waited = f" within {latency(payload.waited_us)}" if payload.waited_us else ""
     return Phrase(f"got no ack from {payload.target}{waited}{helpers}")
@@ -150,7 +155,9 @@ def describe_suspicion(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Ph
     return Phrase(f"suspects {payload.subject}: {reason}{timeout}", "warn")
 
 
-def describe_confirmation(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
+def describe_suspicion_confirmed(
+    payload: SuspicionConfirmed, fact: Fact, _: ViewDraft
+) -> Phrase | None:
     if payload.accuser not in ("", fact.node):
         remaining_us = payload.deadline - fact.at
         timeout = f", timeout in {duration(remaining_us)}" if remaining_us > 0 else ""
@@ -228,7 +235,7 @@ def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraf
 def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
     previous = before.incident_log.lives.node(fact.node)
     if payload.ring.led:
-        return slots_phrase(previous.table, payload.ring, fact.node)
+        return describe_slot_change(previous.table, payload.ring, fact.node)
     text = f"switched to a ring of {counted(len(payload.ring.members), 'node')}"
     if previous.ring_members == (fact.node,):
         # A new node starts with a ring of its own, whose partitions have no data to release.
@@ -452,13 +459,13 @@ def describe_discarded_writes(payload: WritesDiscarded, *_: object) -> Phrase:
     )
 
 
-def describe_name_claim(payload: NameClaimed, *_: object) -> Phrase:
+def describe_room_name_claim(payload: NameClaimed, *_: object) -> Phrase:
     previous = payload.previous_token
     above = f", above {previous.node}'s {previous.number}" if previous.number else ""
     return Phrase(f"claimed {payload.room} with token {payload.token.number}{above}")
 
 
-def describe_name_fenced(payload: NameFenced, *_: object) -> Phrase:
+def describe_room_fenced(payload: NameFenced, *_: object) -> Phrase:
     # A node might remember only the number.
     holder = f" of {payload.by.node}" if payload.by.node else ""
     newer = f"token {payload.by.number}{holder} is above {payload.token.number}"
@@ -467,7 +474,7 @@ def describe_name_fenced(payload: NameFenced, *_: object) -> Phrase:
 
 def describe_room_start(payload: RoomStarted, *_: object) -> Phrase:
     room, took = payload.room, latency(payload.took_us)
-    state = f"{size(payload.bytes)} of state" if payload.bytes else "no state"
+    state = f"{format_bytes(payload.bytes)} of state" if payload.bytes else "no state"
     texts = {
         "opened": f"opened {room}",
         "crashed": f"restarted {room} after a crash, with {state}, in {took}",
@@ -520,12 +527,14 @@ def describe_room_counts(payload: RoomCounted, *_: object) -> Phrase:
     return Phrase(text, "good" if payload.held >= payload.acknowledged else "bad")
 
 
-def observed(payload: Observation, _: Fact, before: ViewDraft) -> Phrase | None:
+def describe_observation(payload: Observation, _: Fact, before: ViewDraft) -> Phrase | None:
     # Observations expire when the last node stops responding, which is not a change in the system.
-    return observation_phrase(before.observed, payload) if _has_reporters(before) else None
+    return (
+        describe_observed_change(before.observed, payload) if _has_connected_nodes(before) else None
+    )
 
 
-def _has_reporters(view: ViewDraft) -> bool:
+def _has_connected_nodes(view: ViewDraft) -> bool:
     return any(node.connected for node in view.nodes.values())
 
 
@@ -534,7 +543,7 @@ def _any_marked_dead(view: ViewDraft, names: tuple[NodeId, ...]) -> bool:
     return any(row[name].state is MemberState.DEAD for row in rows for name in names if name in row)
 
 
-def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Phrase | None:
+def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Phrase | None:
     """Return a log line about a change in an external system's health.
 
     The line describes the most severe new problem. If no problem is new, it describes a problem
@@ -543,7 +552,7 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     known = {(t.code, t.nodes) for t in before.troubles}
     for finding in payload.findings:
         if (finding.code, finding.nodes) not in known:
-            return Phrase(describe(finding), "bad" if finding.alarm else "plain")
+            return Phrase(describe_finding(finding), "bad" if finding.alarm else "plain")
     now = {(t.code, t.nodes) for t in payload.findings}
     affected = {name for t in payload.findings if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
@@ -554,8 +563,8 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     if traits_of(before.nodes).fixed_owners:  # The problem remains while an owner is down.
         resolved = [t for t in resolved if not _any_marked_dead(before, t.nodes)]
     # A problem also disappears from the report if no node is left to report it.
-    if not resolved or not _has_reporters(before):
+    if not resolved or not _has_connected_nodes(before):
         return None
-    ended = upgrade(resolved[0])
-    impact = mid_sentence(ended.impact, ended.nodes) if ended.clients_served else ended.impact
+    ended = upgrade_legacy(resolved[0])
+    impact = uncapitalize(ended.impact, ended.nodes) if ended.clients_served else ended.impact
     return Phrase(f"Resolved: {impact}", "good")

@@ -38,7 +38,7 @@ from cluster.facts import (
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import HintCount, RingTable, TransferRow, TreeComparison
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
-from tui.view.trace import family_totals
+from tui.view.trace import message_counts_by_family
 
 OTHER_SECRETS_MAX: Final = 64
 RING_SETTLED_US: Final = 2_000_000
@@ -104,13 +104,13 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
     beliefs: dict[NodeId, Belief] = {}
     heard: dict[NodeId, int] = {}
     departed = False
-    ringless = not payload.ring.partitions or payload.ring.undivided
+    ringless = not payload.ring.partitions or payload.ring.is_single_shard
     for member in payload.members:
         claim = member.claim
         if claim.name == node.name:
             departed = claim.state is MemberState.LEFT
             continue
-        if claim.forgotten:
+        if claim.is_forcibly_removed:
             continue
         heard[claim.name] = member.last_contact
         old = node.beliefs.get(claim.name)
@@ -151,14 +151,14 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
 
 
 def apply_dropped_message(node: NodeView, fact: Fact, payload: MessageDropped) -> NodeView:
-    if not payload.other_secret:
+    if not payload.is_secret_mismatch:
         return node
     latest = [item for item in node.other_secrets.items() if item[0] != payload.peer]
     latest = [*latest[1 - OTHER_SECRETS_MAX :], (payload.peer, fact.at)]
     return replace(node, other_secrets=dict(latest))
 
 
-def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
+def apply_metrics_report(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
     sample = Sample(
         at=fact.at,
         interval_us=payload.interval_us,
@@ -170,7 +170,7 @@ def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> No
         hints=sum(depth.count for depth in payload.hints),
         lag_us=payload.lag_us,
         resident_bytes=payload.resident_bytes,
-        bytes_by_family=family_totals(payload.bytes_by_kind),
+        bytes_by_family=message_counts_by_family(payload.bytes_by_kind),
         disk_bytes=payload.disk_bytes,
     )
     samples = node.samples
@@ -202,7 +202,7 @@ def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> N
     claim = payload.claim
     if claim.name == node.name:
         return replace(node, departed=claim.state is MemberState.LEFT)
-    if claim.forgotten:
+    if claim.is_forcibly_removed:
         beliefs = {name: belief for name, belief in node.beliefs.items() if name != claim.name}
         return replace(node, beliefs=beliefs)
     old = node.beliefs.get(claim.name, NEW_BELIEF)
@@ -247,7 +247,7 @@ def apply_suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirm
 
 
 def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeView:
-    if payload.ring.undivided:
+    if payload.ring.is_single_shard:
         return node
     owned = _owned_partitions(payload.ring, node.name)
     waiting = owned.intersection(node.filling_partitions)
@@ -276,7 +276,7 @@ def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) 
     )
 
 
-Transferring = (
+TransferEvent = (
     TransferStarted
     | TransferProgressed
     | TransferWaited
@@ -286,7 +286,7 @@ Transferring = (
 )
 
 
-def apply_transfer_progress(node: NodeView, _: Fact, payload: Transferring) -> NodeView:
+def apply_transfer_progress(node: NodeView, _: Fact, payload: TransferEvent) -> NodeView:
     partition = payload.partition
     old = node.transfers.get(partition)
     if old is None:
@@ -367,7 +367,7 @@ class LastSeenTracker:
         self._reported_at: dict[NodeId, int] = {}
         self._heard: dict[NodeId, dict[NodeId, int]] = {}
 
-    def record_report(self, fact: Fact) -> bool:
+    def try_record_report(self, fact: Fact) -> bool:
         """Record the time at which a node last reported an event. Return False if the node is
         unknown, is disconnected or has restarted.
         """
@@ -379,16 +379,16 @@ class LastSeenTracker:
             self._reported_at[name] = fact.at
         return True
 
-    def record_message(self, node: NodeId, sender: NodeId, at: int) -> None:
+    def record_message(self, receiver: NodeId, sender: NodeId, time_us: int) -> None:
         """Record when a node last received a message from `sender`. A time that is older than the
         recorded one is ignored.
         """
-        heard = self._heard.get(node)
+        heard = self._heard.get(receiver)
         if heard is None:
-            heard = self._heard[node] = {}
-            self._reported_at.setdefault(node, 0)
-        if at > heard.get(sender, 0):
-            heard[sender] = at
+            heard = self._heard[receiver] = {}
+            self._reported_at.setdefault(receiver, 0)
+        if time_us > heard.get(sender, 0):
+            heard[sender] = time_us
 
     def flush(self) -> None:
         """Write the collected times into the node views."""

@@ -14,7 +14,7 @@ from cluster.facts import (
     TrafficObserved,
 )
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing
-from tui.status.state.observed import ring_title, skipped_text, stage_progress
+from tui.status.state.observed import ring_title, skipped_text, stage_progress_text
 from tui.view.format import Phrase, counted, duration
 from tui.view.model import ObservedState
 from tui.view.rooms import RECOVERIES_MAX
@@ -54,18 +54,20 @@ def apply_observation(state: ObservedState, payload: Observation) -> ObservedSta
             return replace(state, evidence=payload.evidence)
 
 
-def observation_phrase(before: ObservedState, payload: Observation) -> Phrase | None:
+def describe_observed_change(before: ObservedState, payload: Observation) -> Phrase | None:
     """Return a log line that describes the most important change in an observation.
 
     Return None if the observation contains only routine changes.
     """
     match payload:
         case GroupsObserved():
-            return _group_phrase(before.groups, payload.groups)
+            return _describe_group_change(before.groups, payload.groups)
         case RingsObserved():
-            return _removal_phrase(before, payload) or _ring_phrase(before.rings, payload.rings)
+            return _describe_removed_rings(before, payload) or _describe_ring_change(
+                before.rings, payload.rings
+            )
         case RecoveryObserved():
-            return _recovery_phrase(before.recoveries, payload.recovery)
+            return _describe_recovery_change(before.recoveries, payload.recovery)
         case ChecksSkipped():
             new = [check for check in payload.checks if check not in before.skipped_checks]
             if before.skipped_checks and not payload.checks:
@@ -75,7 +77,9 @@ def observation_phrase(before: ObservedState, payload: Observation) -> Phrase | 
             return None
 
 
-def _group_phrase(old: tuple[ObservedGroup, ...], new: tuple[ObservedGroup, ...]) -> Phrase | None:
+def _describe_group_change(
+    old: tuple[ObservedGroup, ...], new: tuple[ObservedGroup, ...]
+) -> Phrase | None:
     previous = {(group.kind, group.name): group.opinions for group in old}
     for group in new:
         before, opinions = previous.get((group.kind, group.name)), group.opinions
@@ -89,7 +93,7 @@ def _group_phrase(old: tuple[ObservedGroup, ...], new: tuple[ObservedGroup, ...]
     return None
 
 
-def _removal_phrase(before: ObservedState, payload: RingsObserved) -> Phrase | None:
+def _describe_removed_rings(before: ObservedState, payload: RingsObserved) -> Phrase | None:
     """Return a log line about rings that have disappeared, such as a deleted database."""
     names = {name for ring in payload.rings for name in ring.names}
     if len(names) < payload.total:  # A missing name might only have been left out of the list.
@@ -103,28 +107,32 @@ def _removal_phrase(before: ObservedState, payload: RingsObserved) -> Phrase | N
     )
 
 
-def _ring_phrase(old: tuple[ObservedRing, ...], new: tuple[ObservedRing, ...]) -> Phrase | None:
+def _describe_ring_change(
+    old: tuple[ObservedRing, ...], new: tuple[ObservedRing, ...]
+) -> Phrase | None:
     previous = {name: ring for ring in old for name in ring.names}
     for ring in new:
         before = previous.get(ring.names[0])
         if before is None:
             continue
-        if before.agreed and not ring.agreed:
+        if before.all_nodes_agree and not ring.all_nodes_agree:
             return Phrase(f"The nodes disagree on {ring_title(ring)}", "warn")
-        if ring.agreed and not before.agreed:
+        if ring.all_nodes_agree and not before.all_nodes_agree:
             return Phrase(f"The nodes agree on {ring_title(ring)} again", "good")
-        if ring.agreed and ring.layout != before.layout:
+        if ring.all_nodes_agree and ring.layout != before.layout:
             return Phrase(f"The owners of {ring_title(ring)} changed")
     return None
 
 
-def _recovery_phrase(old: tuple[NodeRecovery, ...], new: NodeRecovery) -> Phrase | None:
+def _describe_recovery_change(old: tuple[NodeRecovery, ...], new: NodeRecovery) -> Phrase | None:
     same = (each for each in old if (each.subject, each.began) == (new.subject, new.began))
     known = {(stage.label, stage.state) for each in same for stage in each.stages}
     for stage in new.stages:
         if (stage.label, stage.state) in known or stage.state not in ("done", "manual"):
             continue
-        text = ", ".join(filter(None, (f"{new.subject}: {stage.label}", stage_progress(stage))))
+        text = ", ".join(
+            filter(None, (f"{new.subject}: {stage.label}", stage_progress_text(stage)))
+        )
         if stage.state == "manual":
             return Phrase(text, "warn")
         return Phrase(f"{text}, finished in {duration(stage.ended_at - stage.started_at)}", "good")

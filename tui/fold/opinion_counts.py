@@ -2,7 +2,7 @@
 
 `MemberStateCounts` computes the same results as `tui.status.state.agreement`, but incrementally. Scanning
 the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
-one cell or one row, and `NodeRows` records which rows were written. Only a column that some
+one cell or one row, and `TrackedNodeViews` records which rows were written. Only a column that some
 observers lack is evaluated in full. A poll of 200 observers and 300 members, of which 12 join or
 leave each second, is then folded in 0.2 s instead of 1.5 s.
 """
@@ -24,7 +24,7 @@ from tui.status.state.agreement import (
 )
 from tui.view.model import Belief, NodeView
 
-Value = tuple[int, MemberState]
+EpochAndState = tuple[int, MemberState]
 """The epoch and the state of a member, as one observer sees them."""
 SUSPECT: Final = MemberState.SUSPECT
 DEAD: Final = MemberState.DEAD
@@ -32,7 +32,7 @@ REMOVED: Final = MemberState.REMOVED
 NOTHING: Final[Mapping[NodeId, Belief]] = {}
 
 
-class NodeRows(dict[NodeId, NodeView]):
+class TrackedNodeViews(dict[NodeId, NodeView]):
     """A dictionary of node views that records which entries were written during a batch of facts."""
 
     def __init__(self, rows: Mapping[NodeId, NodeView]) -> None:
@@ -49,13 +49,13 @@ class MemberStateCounts:
     during one call of `fold`.
     """
 
-    def __init__(self, rows: NodeRows) -> None:
+    def __init__(self, rows: TrackedNodeViews) -> None:
         self._rows = rows
         self._live: dict[NodeId, Mapping[NodeId, Belief]] = {}
         """The membership row of each live observer, as it was last counted."""
         self._epochs: dict[NodeId, int] = {}
         """The epoch of each live observer."""
-        self._columns: dict[NodeId, Counter[Value]] = {}
+        self._columns: dict[NodeId, Counter[EpochAndState]] = {}
         self._dissenting: set[NodeId] = set()
         self._accused: set[NodeId] = set()
         """Members that most of the observers who know them consider suspect, dead or removed."""
@@ -74,15 +74,15 @@ class MemberStateCounts:
         self._silent_at = 0
         """The earliest time at which a live observer can have been silent for too long."""
 
-    def recount(self, at: int) -> None:
+    def recount(self, now: int) -> None:
         """Update the counts for all nodes whose views have changed."""
         rows, stale = self._rows, self._rows.written
-        if at > self._silent_at:
+        if now > self._silent_at:
             stale = set(rows) if not self._columns else stale | set(self._live)
         changed: set[NodeId] = set()
         for name in stale & rows.keys():
             row = rows[name]
-            if is_live(row, at):
+            if is_live(row, now):
                 self._add_observer(name, row, changed)
             elif name in self._live:
                 self._remove_observer(name, changed)
@@ -90,8 +90,8 @@ class MemberStateCounts:
                 self._columns[name] = self._recount_member_states(name)
                 changed.add(name)
         self._rows.written = set()
-        if at > self._silent_at:
-            last = min((rows[name].reported_at for name in self._live), default=at)
+        if now > self._silent_at:
+            last = min((rows[name].reported_at for name in self._live), default=now)
             self._silent_at = last + RECENT_US
         for name in changed:
             self._update_member_flags(name)
@@ -144,26 +144,26 @@ class MemberStateCounts:
 
     # --- Rows ------------------------------------------------------------------------------------
 
-    def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
+    def _add_observer(self, name: NodeId, node: NodeView, dirty_members: set[NodeId]) -> None:
         """Add the current member list of a live node to the counts."""
         before = self._live.get(name)
-        if before is row.beliefs and self._epochs[name] == row.epoch:
+        if before is node.beliefs and self._epochs[name] == node.epoch:
             return
         if before is None:
-            changed.update(self._columns)  # A new observer affects every column.
+            dirty_members.update(self._columns)  # A new observer affects every column.
             before = self._live[name] = NOTHING
             self._dead[name] = set()
             self._split = None
-        if self._epochs.get(name) != row.epoch:
-            self._epochs[name] = row.epoch
+        if self._epochs.get(name) != node.epoch:
+            self._epochs[name] = node.epoch
             self._split = None
-        self._live[name] = row.beliefs
-        self._apply_member_list_diff(name, before, row.beliefs, changed)
+        self._live[name] = node.beliefs
+        self._apply_member_list_diff(name, before, node.beliefs, dirty_members)
 
-    def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
-        self._apply_member_list_diff(name, self._live[name], NOTHING, changed)
+    def _remove_observer(self, name: NodeId, dirty_members: set[NodeId]) -> None:
+        self._apply_member_list_diff(name, self._live[name], NOTHING, dirty_members)
         del self._live[name], self._dead[name], self._epochs[name]
-        changed.update(self._columns)
+        dirty_members.update(self._columns)
         self._split = None
 
     def _apply_member_list_diff(
@@ -171,7 +171,7 @@ class MemberStateCounts:
         observer: NodeId,
         before: Mapping[NodeId, Belief],
         after: Mapping[NodeId, Belief],
-        changed: set[NodeId],
+        dirty_members: set[NodeId],
     ) -> None:
         """Update the counts for the entries that differ between two versions of a node's member
         list.
@@ -186,7 +186,7 @@ class MemberStateCounts:
                         del column[old.epoch, old.state]
                 if new is not None:
                     column[new.epoch, new.state] += 1
-                changed.add(name)
+                dirty_members.add(name)
             dead = new is not None and DEAD <= new.state <= REMOVED
             if dead or (old is not None and DEAD <= old.state <= REMOVED):
                 self._set_dead(observer, name, dead=dead)
@@ -207,7 +207,7 @@ class MemberStateCounts:
 
     # --- Columns ---------------------------------------------------------------------------------
 
-    def _recount_member_states(self, name: NodeId) -> Counter[Value]:
+    def _recount_member_states(self, name: NodeId) -> Counter[EpochAndState]:
         """Recount how many live nodes see a member in each state."""
         beliefs = (row.get(name) for row in self._live.values())
         return Counter([(b.epoch, b.state) for b in beliefs if b is not None])

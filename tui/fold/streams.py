@@ -54,20 +54,20 @@ def apply_flow_event(
     return {name: flows[name] for name in sorted(flows)}
 
 
-def _updated_stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
-    previous = flow.stages.get(row.index)
-    depth = StageQueueLengths(fact.at, row.queue, row.waiting)
+def _updated_stage(flow: FlowView, fact: Fact, metrics: StageRow, *, ended: bool) -> FlowStage:
+    previous = flow.stages.get(metrics.index)
+    depth = StageQueueLengths(fact.at, metrics.queue, metrics.waiting)
     if previous is None or (previous.node, previous.epoch) != (fact.node, fact.epoch):
-        return FlowStage(fact.node, fact.epoch, row, fact.at, ended, history=(depth,))
+        return FlowStage(fact.node, fact.epoch, metrics, fact.at, ended, history=(depth,))
     span = fact.at - previous.at
-    entered, left = row.entered - previous.row.entered, row.left - previous.row.left
-    refused = row.refused - previous.row.refused
+    entered, left = metrics.entered - previous.row.entered, metrics.left - previous.row.left
+    refused = metrics.refused - previous.row.refused
     if span <= 0 or min(entered, left, refused) < 0:
-        return replace(previous, row=row, at=fact.at, ended=ended)
+        return replace(previous, row=metrics, at=fact.at, ended=ended)
     return FlowStage(
         node=fact.node,
         epoch=fact.epoch,
-        row=row,
+        row=metrics,
         at=fact.at,
         ended=ended,
         entered_per_s=entered * 1e6 / span,
@@ -90,8 +90,8 @@ def apply_broadcast_event(
     messages that a new node receives would displace the current ones.
     """
     if isinstance(payload, TopicPublished):
-        return _with_broadcast(previous, _published_broadcast(previous, fact, payload))
-    broadcast = _delivered_broadcast(previous, fact, payload)
+        return _with_broadcast(previous, _broadcast_after_publish(previous, fact, payload))
+    broadcast = _broadcast_after_delivery(previous, fact, payload)
     return previous if broadcast is None else _with_broadcast(previous, broadcast)
 
 
@@ -108,7 +108,9 @@ def _find_broadcast(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | No
     return next((b for b in broadcasts.get(wanted.topic, ()) if _broadcast_key(b) == name), None)
 
 
-def _published_broadcast(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
+def _broadcast_after_publish(
+    broadcasts: Broadcasts, fact: Fact, payload: TopicPublished
+) -> Broadcast:
     new = Broadcast(
         topic=payload.topic,
         origin=fact.node,
@@ -124,7 +126,7 @@ def _published_broadcast(broadcasts: Broadcasts, fact: Fact, payload: TopicPubli
     return new if old is None else replace(new, legs=old.legs)
 
 
-def _delivered_broadcast(
+def _broadcast_after_delivery(
     broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered
 ) -> Broadcast | None:
     at = fact.at - payload.took_us

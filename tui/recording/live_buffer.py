@@ -84,12 +84,12 @@ class LiveBuffer(FactTimeline):
         chunker = self._chunker
         if not self._views:
             first = min(facts[0].at, received_at)
-            chunker.begin(self._initial_view, first)
+            chunker.begin_stream(self._initial_view, first)
             self._initial_view = ClusterView()
             self.begin_us = self.end_us = first
-        self._unindex_open_chunk()
+        self._remove_open_chunk_from_index()
         chunker.add(facts, view, received_at)
-        chunker.tick(received_at)
+        chunker.flush_if_due(received_at)
         if chunker.facts:
             self.starts.append(chunker.count - len(chunker.facts))
             self.times.append(chunker.times[0])
@@ -98,7 +98,7 @@ class LiveBuffer(FactTimeline):
 
     def iter_records(self) -> Iterator[FactChunk | PackedView | RecordedMark]:
         """Return a snapshot of the buffered views, chunks and marks, in the order of a `.rec` file."""
-        self._unindex_open_chunk()
+        self._remove_open_chunk_from_index()
         self._chunker.flush_chunk()
         self._finish_compression()
         pieces: list[tuple[int, int, FactChunk | PackedView | RecordedMark]] = []
@@ -112,7 +112,7 @@ class LiveBuffer(FactTimeline):
     # the work between frames.
 
     @property
-    def has_pending_view(self) -> bool:
+    def has_uncompressed_snapshot(self) -> bool:
         """Whether a view is waiting to be compressed."""
         return self._pending_view is not None
 
@@ -146,7 +146,7 @@ class LiveBuffer(FactTimeline):
             excess -= freed
 
     def _finish_compression(self) -> None:
-        while self.has_pending_view:
+        while self.has_uncompressed_snapshot:
             self.compress_pending()
 
     # --- storing and reading chunks, views and marks -----------------------------------------------
@@ -167,21 +167,21 @@ class LiveBuffer(FactTimeline):
     def mark(self, mark: RecordedMark) -> None:
         insort(self.marks, mark, key=lambda each: each.t)
 
-    def read_span(self, chunk: int) -> ChunkFacts:
+    def read_chunk(self, chunk: int) -> ChunkFacts:
         return unpack_facts(self._chunks[chunk].blob)
 
-    def read_kept(self, number: int) -> ClusterView:
-        if self._pending_view is not None and number == len(self._views) - 1:
+    def read_snapshot(self, index: int) -> ClusterView:
+        if self._pending_view is not None and index == len(self._views) - 1:
             return self._pending_view
-        return read_view(self._views[number].blob)
+        return read_view(self._views[index].blob)
 
-    def _load_chunk(self, chunk: int) -> ChunkFacts:
+    def _load_chunk(self, chunk_index: int) -> ChunkFacts:
         # The current chunk is still growing, so it is neither compressed nor cached.
-        if chunk == len(self._chunks):
+        if chunk_index == len(self._chunks):
             return ChunkFacts(self._chunker.facts, self._chunker.times)
-        return super()._load_chunk(chunk)
+        return super()._load_chunk(chunk_index)
 
-    def _unindex_open_chunk(self) -> None:
+    def _remove_open_chunk_from_index(self) -> None:
         """Remove the unfinished chunk from the index. `add` indexes it again after it has grown."""
         del self.starts[len(self._chunks) :]
         del self.times[len(self._chunks) :]

@@ -26,7 +26,7 @@ from tui.view.model import ClusterView
 
 Notice = str
 """A message for the user, which can be empty."""
-Move = Literal[
+PlaybackCommand = Literal[
     "freeze", "live", "step_on", "step_back", "next_mark", "previous_mark", "faster", "slower"
 ]
 PLAYBACK_SPEEDS: Final = ((1, 8), (1, 4), (1, 2), (1, 1), (2, 1), (4, 1), (8, 1), (16, 1))
@@ -75,7 +75,7 @@ class Player(Struct, frozen=True):
 
 
 def apply_playback_command(
-    player: Player, move: Move, timeline: FactTimeline, now: int
+    player: Player, move: PlaybackCommand, timeline: FactTimeline, now: int
 ) -> tuple[Player, Notice]:
     """Apply a playback command. Return the new player and a notice for the user, which may be
     empty.
@@ -86,30 +86,30 @@ def apply_playback_command(
         case "live":
             return _player_at_end(timeline), ""
         case "step_on" | "step_back":
-            return _step(player, 1 if move == "step_on" else -1, timeline, now)
+            return _step_one_fact(player, 1 if move == "step_on" else -1, timeline, now)
         case "next_mark":
             return _jump_to_next_mark(player, timeline)
         case "previous_mark":
-            return _previous_mark(player, timeline, now)
+            return _jump_to_previous_mark(player, timeline, now)
         case "faster" | "slower":
             return _change_speed(player, 1 if move == "faster" else -1, timeline, now)
 
 
-def advance(player: Player, timeline: FactTimeline, us: int, now: int) -> Player:
-    """Return the playback state after `us` microseconds of real time have passed. `now` is the
+def advance(player: Player, timeline: FactTimeline, real_elapsed_us: int, now: int) -> Player:
+    """Return the playback state after `real_elapsed_us` microseconds of real time have passed. `now` is the
     current time of the live cluster.
     """
     position = player.position
     if position is None or not player.playing:
         return player
     numerator, denominator = PLAYBACK_SPEEDS[player.speed_index]
-    elapsed_us, carry = divmod(us * numerator + player.carry, denominator)
+    elapsed_us, carry = divmod(real_elapsed_us * numerator + player.carry, denominator)
     t = position.t + elapsed_us
     end = now if timeline.growing else timeline.end_us
     if t >= end:
         return _player_at_end(timeline)
     return replace(
-        player, position=TimelinePosition(timeline.position_at(t), t), carry=carry, stepped=False
+        player, position=TimelinePosition(timeline.seq_at_time(t), t), carry=carry, stepped=False
     )
 
 
@@ -118,7 +118,7 @@ def seek(player: Player, time_us: int, timeline: FactTimeline, now: int) -> tupl
     end = now if timeline.growing else timeline.end_us
     notice = "This is the end of the history." if time_us > end else ""
     time_us = min(time_us, end)
-    position = TimelinePosition(timeline.position_at(time_us), time_us)
+    position = TimelinePosition(timeline.seq_at_time(time_us), time_us)
     first = first_drawable_position(timeline)
     if position.seq < first.seq or time_us < first.t:
         position, notice = first, EARLIEST_MOMENT
@@ -153,7 +153,7 @@ def first_drawable_position(timeline: FactTimeline) -> TimelinePosition:
 
 
 def _position_of(timeline: FactTimeline, seq: int) -> TimelinePosition:
-    time_us = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
+    time_us = timeline.fact_and_time(seq)[1] if seq > timeline.first else timeline.begin_us
     return TimelinePosition(seq, time_us)
 
 
@@ -173,7 +173,7 @@ def _toggle_pause(player: Player, timeline: FactTimeline, now: int) -> Player:
     return replace(player, position=position, playing=playing, stepped=False)
 
 
-def _step(
+def _step_one_fact(
     player: Player, direction: int, timeline: FactTimeline, now: int
 ) -> tuple[Player, Notice]:
     position = _current_position(player, timeline, now)
@@ -189,7 +189,7 @@ def _step(
 def _jump_to_mark(
     player: Player, mark: RecordedMark, timeline: FactTimeline
 ) -> tuple[Player, Notice]:
-    position = TimelinePosition(timeline.position_at(mark.t), mark.t)
+    position = TimelinePosition(timeline.seq_at_time(mark.t), mark.t)
     return replace(player, position=position, stepped=False, carry=0), mark.label
 
 
@@ -202,7 +202,9 @@ def _jump_to_next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, 
     return player, NO_LATER_MARK_LIVE if timeline.growing else "No later mark."
 
 
-def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Player, Notice]:
+def _jump_to_previous_mark(
+    player: Player, timeline: FactTimeline, now: int
+) -> tuple[Player, Notice]:
     position = _current_position(player, timeline, now)
     before = position.t - (BEFORE_US if player.playing else 0)
     index = bisect_left(timeline.marks, before, key=lambda mark: mark.t) - 1
@@ -227,7 +229,7 @@ def _change_speed(
 class TimelineView:
     """A dashboard's timeline, together with the playback position and the view at that position.
 
-    Without `timeline`, the object creates a live buffer, which `observe` fills with each batch of
+    Without `timeline`, the object creates a live buffer, which `append_facts` fills with each batch of
     facts. With `timeline`, it plays that recording from the start. `moment` returns the view and
     the time to draw. This class reads no clock, so the dashboard passes the elapsed time to
     `advance`.
@@ -250,7 +252,7 @@ class TimelineView:
         self._view = ClusterView()
 
     @property
-    def following(self) -> bool:
+    def is_following_live(self) -> bool:
         """Whether the display follows new events as they arrive, instead of showing a fixed
         playback position.
         """
@@ -263,7 +265,7 @@ class TimelineView:
         """
         return self.player.position is not None and self.player.position.seq >= self.timeline.count
 
-    def observe(self, facts: Sequence[Fact], view: ClusterView, now: int) -> None:
+    def append_facts(self, facts: Sequence[Fact], view: ClusterView, now: int) -> None:
         if self.buffer is not None:
             self.buffer.add(facts, view, now)
 
@@ -272,9 +274,9 @@ class TimelineView:
         if self.buffer is not None:
             self.buffer.compress_pending()
 
-    def press(self, move: Move, now: int) -> str:
+    def apply_command(self, command: PlaybackCommand, now: int) -> Notice:
         """Apply a playback command, and return a notice for the user, which may be empty."""
-        self.player, notice = apply_playback_command(self.player, move, self.timeline, now)
+        self.player, notice = apply_playback_command(self.player, command, self.timeline, now)
         position = self.player.position
         jumped = position is not None and any(
             mark.t == position.t and mark.label == notice for mark in self.timeline.marks
@@ -287,7 +289,7 @@ class TimelineView:
         self.player = player
         self._label = ""
 
-    def add_mark(self, time_us: int, label: str) -> str:
+    def add_mark(self, time_us: int, label: str) -> Notice:
         """Add a user mark with the label `label` at time `time_us`, and return a notice for the user."""
         marks = self.timeline.marks
         if not self.timeline.count:
@@ -304,13 +306,13 @@ class TimelineView:
         """Return the marks that the user added. They are preserved when a simulation restarts."""
         return [mark for mark in self.timeline.marks if mark.kind == "user"]
 
-    def seek(self, time_us: int, now: int) -> str:
+    def seek(self, time_us: int, now: int) -> Notice:
         """Pause at time `time_us`, and return a notice for the user."""
         self.player, notice = seek(self.player, time_us, self.timeline, now)
         self._label = ""
         return notice
 
-    def set_speed(self, speed: float, now: int) -> str:
+    def set_speed(self, speed: float, now: int) -> Notice:
         """Play at the supported speed that is closest to `speed`, and return a notice for the user.
 
         The live view can only be slowed down.
@@ -323,7 +325,7 @@ class TimelineView:
             self._label = ""
             self.player = advance(self.player, self.timeline, elapsed_us, now)
 
-    def moment(self, view: ClusterView, now: int) -> tuple[ClusterView, int]:
+    def displayed_view_and_time(self, view: ClusterView, now: int) -> tuple[ClusterView, int]:
         """Return the cluster state to display, and its time. Normally these are the live `view` and
         `now`. If the user has paused or rewound, they come from the playback position.
         """
@@ -337,7 +339,7 @@ class TimelineView:
             self._view_position, self._view = position.seq, self.timeline.view(position.seq)
         return self._view, max(position.t, self._view.at)
 
-    def line(self, now: int) -> TimelineStatus:
+    def status(self, now: int) -> TimelineStatus:
         timeline, player = self.timeline, self.player
         position = player.position
         end = max(now, timeline.end_us) if timeline.growing else timeline.end_us
@@ -350,6 +352,8 @@ class TimelineView:
             playing=player.playing,
             pace=player.speed_label,
             marks=tuple(timeline.marks),
-            fact=timeline.fact(position.seq)[0] if position is not None and stepped else None,
+            fact=timeline.fact_and_time(position.seq)[0]
+            if position is not None and stepped
+            else None,
             label=self._label,
         )

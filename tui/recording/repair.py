@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from tui.recording.playback import Notice
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import (
     FactChunk,
@@ -16,10 +17,10 @@ from tui.recording.rec_format import (
     RecordingHeader,
     RecordingIndex,
 )
-from tui.recording.scan import RecordReader, ScanResult, gap_facts, scan_records
+from tui.recording.scan import RecordReader, ScanResult, gap_placeholder, scan_records
 from tui.recording.writer import Writer, create_locked_file
 from tui.view.format import counted
-from tui.view.pack import CODEC, pack
+from tui.view.pack import CODEC, pack_facts
 
 COPIES_MAX: Final = 1_000
 """Limit on the backups of one damaged file, named `x.rec.damaged`, `x.rec.damaged-2` and so on."""
@@ -27,7 +28,7 @@ COPIES_MAX: Final = 1_000
 
 def write_repaired(
     path: Path, header: RecordingHeader, records: RecordReader, scan: ScanResult
-) -> str:
+) -> Notice:
     """Replace a recording with a copy of its valid records, and return a message for the user.
 
     If the original is damaged, it is kept as a backup. Raises OSError if writing fails, in which
@@ -58,18 +59,20 @@ def _copy_records(writer: Writer, records: RecordReader, scan: ScanResult) -> No
         writer.copy_raw_record(records.read_bytes(offset, next_offset - offset))
     for t, seq, offset, kind in scan.entries:
         if kind == "lost":
-            chunk_facts = gap_facts(offset, t)
-            writer.put(FactChunk(t, t, seq, 1, CODEC, pack(chunk_facts.facts, chunk_facts.seen)))
+            chunk_facts = gap_placeholder(offset, t)
+            writer.write_record(
+                FactChunk(t, t, seq, 1, CODEC, pack_facts(chunk_facts.facts, chunk_facts.seen))
+            )
             continue
         _, body, _ = records.read_record(offset)
         match body:
             case FactChunk():
-                writer.put(replace(body, seq0=seq))
+                writer.write_record(replace(body, seq0=seq))
             case PackedView() | RecordedMark():
-                writer.put(replace(body, seq=seq))
+                writer.write_record(replace(body, seq=seq))
             case RecordingHeader() | RecordingIndex() | None:
                 pass
-    writer.end()
+    writer.finish_file()
 
 
 def _back_up(path: Path) -> Path:
@@ -93,7 +96,7 @@ class RepairFailedError(Exception):
     """A repair failed and left the file unchanged. The message gives the reason and the next step."""
 
 
-def repair_recording(path: Path) -> str:
+def repair_recording(path: Path) -> Notice:
     """Check every record of a recording, repair the file if necessary, and return a message for the
     user.
 

@@ -23,9 +23,9 @@ from tui.recording.rec_format import (
     MAGIC,
     OFFSET,
     TAIL_BYTES,
-    Body,
     FactChunk,
     PackedView,
+    RecordBody,
     RecordedMark,
     RecordingHeader,
     RecordingIndex,
@@ -58,8 +58,8 @@ Entry = tuple[int, int, int, str]
 The sequence number doesn't count lost facts. For a gap, the type is "lost" and the offset is the
 number of missing facts.
 """
-KindBodyAndNextOffset = tuple[str, Body | None, int]
-OffsetKindAndBody = tuple[int, str, Body | None]
+KindBodyAndNextOffset = tuple[str, RecordBody | None, int]
+OffsetKindAndBody = tuple[int, str, RecordBody | None]
 
 
 class ScanResult(Struct):
@@ -137,7 +137,7 @@ class RecordReader:
         kind = type_byte.decode("latin-1")
         return kind, decode_body(kind, data), offset + HEAD.size + length
 
-    def find_next_record(self, offset: int) -> int:
+    def next_record_offset(self, offset: int) -> int:
         """Return the offset of the first valid record at or after `offset`, or the file size if
         none exists.
         """
@@ -184,7 +184,7 @@ def _iter_valid_records(records: RecordReader, scan: ScanResult) -> Iterator[Off
         try:
             kind, body, next_offset = records.read_record(offset)
         except DamagedError:
-            valid_offset = records.find_next_record(offset + 1)
+            valid_offset = records.next_record_offset(offset + 1)
             scan.damaged_ranges += 1
             scan.lost_bytes += valid_offset - offset
             scan.tail_bytes = valid_offset - offset if valid_offset == records.size else 0
@@ -215,12 +215,12 @@ class _RecordSequencer:
         self._last_time = 0
         self._seen_marks: set[tuple[int, str]] = set()
 
-    def add_record(self, offset: int, kind: str, body: Body | None) -> None:
+    def add_record(self, offset: int, kind: str, body: RecordBody | None) -> None:
         scan = self._scan
         match body:
             case FactChunk():
                 self._add_chunk(offset, body)
-            case PackedView() if self._advance_to(body.seq, body.t):
+            case PackedView() if self._try_advance_to(body.seq, body.t):
                 scan.entries.append((body.t, self._position, offset, kind))
                 scan.views += 1
             case RecordedMark() if (body.t, body.label) not in self._seen_marks:
@@ -234,7 +234,7 @@ class _RecordSequencer:
     def _add_chunk(self, offset: int, chunk: FactChunk) -> None:
         if not 0 < chunk.count <= CHUNK_COUNT_MAX:
             return
-        if not self._advance_to(chunk.seq0, chunk.t0):
+        if not self._try_advance_to(chunk.seq0, chunk.t0):
             self._scan.duplicates += chunk.count
             return
         self._scan.entries.append((chunk.t0, self._position, offset, "E"))
@@ -243,7 +243,7 @@ class _RecordSequencer:
         self._position += chunk.count
         self._last_time = max(chunk.t1, chunk.t0)
 
-    def _advance_to(self, seq: int, time_us: int) -> bool:
+    def _try_advance_to(self, seq: int, time_us: int) -> bool:
         """Advance the scan to a record's sequence number and time. If sequence numbers were
         skipped, add an entry for the gap.
 
@@ -263,12 +263,13 @@ class _RecordSequencer:
         return True
 
 
-def gap_facts(missing: int, time_us: int) -> ChunkFacts:
+def gap_placeholder(missing_count: int, time_us: int) -> ChunkFacts:
     """Return a chunk that fills a gap in a damaged recording. The chunk contains one `FactsLost`
     event with the number of missing events.
     """
     return ChunkFacts(
-        [Fact(OBSERVER, 0, 0, time_us, time_us, FactsLost(missing), (), "inferred")], [time_us]
+        [Fact(OBSERVER, 0, 0, time_us, time_us, FactsLost(missing_count), (), "inferred")],
+        [time_us],
     )
 
 

@@ -74,7 +74,7 @@ class SshLog:
             self._on_message(line)
 
     @property
-    def reason(self) -> str:
+    def failure_reason(self) -> str:
         """The last messages of `ssh`. After a jump host fails, the very last has no information."""
         useful = [text for text in self._messages if "UNKNOWN port 65535" not in text]
         return useful[-1] if useful else "ssh exited"

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from time import localtime, strftime
 from typing import Final
 
+from cluster.errors import ErrorText
 from cluster.values.findings import OUT_OF_REACH, ROUTE_FAILED, Finding
 from cluster.values.members import NodeId
 from tui.routes.options import HostPort, parse_host_port
@@ -16,7 +17,7 @@ SUGGESTED_PORT: Final = 17_000
 """The local port in the example of `--map`."""
 
 
-def route_failure(tunnel: Tunnel) -> str | None:
+def route_failure(tunnel: Tunnel) -> ErrorText | None:
     """Return the reason why no node could be read, if the route is certainly that reason."""
     if failure := tunnel.failure:
         return f"{tunnel.name} failed: {failure.detail}"
@@ -24,9 +25,9 @@ def route_failure(tunnel: Tunnel) -> str | None:
     return f"{tunnel.name} reaches no node: {min(blocked)}" if blocked else None
 
 
-def with_doubt(message: str, tunnel: Tunnel) -> str:
+def append_tunnel_warning(message: str, tunnel: Tunnel) -> str:
     """Extend the message about a failed connection if the route might have caused the failure."""
-    doubts = [finding.impact for finding in doubt_findings(tunnel)]
+    doubts = [finding.impact for finding in tunnel_warning_findings(tunnel)]
     return f"{message.rstrip('.')}. {doubts[0]}" if doubts else message
 
 
@@ -44,7 +45,7 @@ def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
     )
 
 
-def doubt_findings(tunnel: Tunnel) -> tuple[Finding, ...]:
+def tunnel_warning_findings(tunnel: Tunnel) -> tuple[Finding, ...]:
     """Return a notice if the route, instead of a node, might have made a connection fail."""
     doubts = sorted(list(tunnel.doubts.values()))  # noqa: C414 (The tunnel's thread changes them.)
     if not doubts:
@@ -57,7 +58,7 @@ def doubt_findings(tunnel: Tunnel) -> tuple[Finding, ...]:
     return (Finding("route-uncertain", text + more, alarm=False, short=short, subcode=subcode),)
 
 
-def route_advice(addresses: Sequence[str]) -> str:
+def suggest_tunnel_options(addresses: Sequence[str]) -> str:
     """Return the options that would help to reach the announced addresses."""
     first = next(filter(None, map(parse_host_port, addresses)), HostPort("HOST"))
     labels = first.host.split(".")
@@ -69,7 +70,7 @@ def route_advice(addresses: Sequence[str]) -> str:
 
 def suggest_route_finding(addresses: Sequence[str]) -> Finding:
     """Return a notice with the options that would help to reach the announced addresses."""
-    text = f"To read every member, {route_advice(addresses)}"
+    text = f"To read every member, {suggest_tunnel_options(addresses)}"
     short = "To read every member, add --via or --map"
     return Finding("route-needed", text, alarm=False, short=short)
 

@@ -20,7 +20,7 @@ from typing import Final
 from tui.routes.diagnostics import KubectlLog, forwarded_port
 from tui.routes.options import AddressMap, HostPort, PodSelection
 from tui.routes.pods import Pod, find_pod, parse_pods
-from tui.routes.programs import first_login, run_program
+from tui.routes.programs import login_printer_and_timeout, run_program
 from tui.routes.tunnel import RouteError, Tunnel
 
 LIST_EVERY_S: Final = 5.0
@@ -39,7 +39,7 @@ STARTS_MAX: Final = 8
 FORWARDS_MAX: Final = 256
 
 
-class _Forward:
+class _PortForward:
     """The state of the forward to one port of one pod."""
 
     def __init__(self) -> None:
@@ -61,10 +61,10 @@ class KubernetesTunnel(Tunnel):
         self._context = selection.context
         self._listed_at = -inf
         self._list_took_s = 0.0
-        self._forwards: dict[tuple[str, int], _Forward] = {}
+        self._forwards: dict[tuple[str, int], _PortForward] = {}
         """The forwards by the pod's UID and the port."""
         self._starts = asyncio.Semaphore(STARTS_MAX)
-        self._starting: dict[_Forward, float] = {}
+        self._starting: dict[_PortForward, float] = {}
         """The time since which a connection has been waiting for each forward that is starting."""
 
     def pod_at(self, host: str) -> Pod | None:
@@ -72,45 +72,49 @@ class KubernetesTunnel(Tunnel):
         return find_pod(self.pods, host, self.selection.namespace)
 
     @property
-    def is_steady(self) -> bool:
-        return super().is_steady and not self._starting
+    def is_stable(self) -> bool:
+        return super().is_stable and not self._starting
 
-    def _kubectl(self, *arguments: str) -> list[str]:
+    def _kubectl_command(self, *arguments: str) -> list[str]:
         context = [f"--context={self._context}"] if self._context else []
         return ["kubectl", *context, f"--namespace={self.selection.namespace}", *arguments]
 
     async def _establish(self) -> None:
-        self._tasks.spawn(self._follow_pods())
+        self._tasks.spawn(self._poll_pods_forever())
         # The user might switch to another cluster while this one is open.
         if self._context is None:
             command = ["kubectl", "config", "current-context"]
             async with run_program(command, lambda _line: None) as kubectl:
                 await kubectl.exited.wait()
             self._context = os.fsdecode(bytes(kubectl.output)).strip() or None
-        with first_login() as (relay, timeout_s):
-            await self._list_pods(timeout_s, relay)
+        with login_printer_and_timeout() as (relay, timeout_s):
+            await self._refresh_pods(timeout_s, relay)
 
     async def _probe(self) -> None:
         try:
-            await self._list_pods(LIST_TIMEOUT_S + 2 * self._list_took_s)
+            await self._refresh_pods(LIST_TIMEOUT_S + 2 * self._list_took_s)
         except RouteError:
-            self._stop_forwards(keep=set())  # Their connections might take minutes to recover.
+            self._stop_forwards(
+                keep_pod_uids=set()
+            )  # Their connections might take minutes to recover.
             raise
 
-    async def _follow_pods(self) -> None:
+    async def _poll_pods_forever(self) -> None:
         while True:
             await asyncio.sleep(LIST_EVERY_S)
             if self.pods:
-                await self._check()
+                await self._check_health()
 
-    async def _list_pods(
-        self, timeout_s: float | None, relay: Callable[[str], None] | None = None
+    async def _refresh_pods(
+        self, timeout_s: float | None, show_message: Callable[[str], None] | None = None
     ) -> None:
         selector, started_at = self.selection.selector, monotonic()
-        log = KubectlLog(relay) if relay else KubectlLog()
-        command = self._kubectl("get", "pods", f"--selector={selector}", "--output=json")
+        log = KubectlLog(show_message) if show_message else KubectlLog()
+        command = self._kubectl_command("get", "pods", f"--selector={selector}", "--output=json")
         try:
-            async with run_program(command, log.feed, prompts=relay is not None) as kubectl:
+            async with run_program(
+                command, log.feed, interactive=show_message is not None
+            ) as kubectl:
                 await asyncio.wait_for(kubectl.exited.wait(), timeout_s)
             if kubectl.status != 0:
                 raise RouteError(log.reason)
@@ -123,17 +127,17 @@ class KubernetesTunnel(Tunnel):
             raise RouteError(f"no running pod matches the selector {selector}")
         self.pods, self._listed_at = pods, monotonic()
         self._list_took_s = min(self._listed_at - started_at, LIST_TIMEOUT_S)
-        self._stop_forwards(keep={pod.metadata.uid for pod in pods if pod.is_running})
+        self._stop_forwards(keep_pod_uids={pod.metadata.uid for pod in pods if pod.is_running})
 
-    def _stop_forwards(self, keep: set[str]) -> None:
-        for key in [key for key in self._forwards if key[0] not in keep]:
+    def _stop_forwards(self, keep_pod_uids: set[str]) -> None:
+        for key in [key for key in self._forwards if key[0] not in keep_pod_uids]:
             if task := self._forwards.pop(key).task:
                 task.cancel()
 
     async def _dial(self, target: HostPort) -> socket.socket:
         pod = self.pod_at(target.host)
         if not (pod and pod.is_running) and monotonic() - self._listed_at > RETRY_S:
-            self._tasks.spawn(self._check())  # The pod might be new. The caller tries again.
+            self._tasks.spawn(self._check_health())  # The pod might be new. The caller tries again.
         if pod is None:
             raise OSError(-1, f"no pod that matches {self.selection.selector} has this address")
         if not pod.is_running:
@@ -141,9 +145,9 @@ class KubernetesTunnel(Tunnel):
         key = pod.metadata.uid, target.port or 0
         if key not in self._forwards and len(self._forwards) >= FORWARDS_MAX:
             raise RouteError(f"more than {FORWARDS_MAX} ports would be forwarded")
-        forward = self._forwards.setdefault(key, _Forward())
+        forward = self._forwards.setdefault(key, _PortForward())
         if forward.task is None or forward.task.done():
-            forward.task = self._tasks.spawn(self._keep_forward(forward, pod, target))
+            forward.task = self._tasks.spawn(self._supervise_forward(forward, pod, target))
         if not forward.decided.is_set():
             self._starting.setdefault(forward, monotonic())
             await forward.decided.wait()
@@ -151,51 +155,55 @@ class KubernetesTunnel(Tunnel):
             raise OSError(*(forward.error or RouteError("the forward has ended")).args)
         return await super()._dial(HostPort("127.0.0.1", forward.port))
 
-    async def _keep_forward(self, forward: _Forward, pod: Pod, target: HostPort) -> None:
+    async def _supervise_forward(self, forward: _PortForward, pod: Pod, target: HostPort) -> None:
         """Run one `kubectl port-forward` until it exits, and record the reason."""
         log = KubectlLog()
         try:
-            await self._forward(forward, pod, target, log)
+            await self._run_port_forward(forward, pod, target, log)
         except OSError as error:
             log.reason = error.strerror or "timed out"
         finally:
             worked, forward.port = forward.port is not None, None
-            self._decide(forward)
+            self._mark_startup_finished(forward)
         if log.refused.is_set():
             forward.error = OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
             self.doubts.pop(target, None)
         elif worked:
-            self._interrupt()
+            self._record_interruption()
             forward.decided.clear()  # The next connection waits for a new forward.
             return
         else:
             forward.error = RouteError(f"cannot forward a port of pod {pod.name}")
-            self._doubt(target, f"{forward.error.detail} ({log.reason})", blocked=True)
+            self._record_warning(
+                target, f"{forward.error.detail} ({log.reason})", tunnel_at_fault=True
+            )
         await asyncio.sleep(RETRY_S)
 
-    async def _forward(
-        self, forward: _Forward, pod: Pod, target: HostPort, log: KubectlLog
+    async def _run_port_forward(
+        self, forward: _PortForward, pod: Pod, target: HostPort, log: KubectlLog
     ) -> None:
-        command = self._kubectl("port-forward", "--address=127.0.0.1", "--", f"pod/{pod.name}")
+        command = self._kubectl_command(
+            "port-forward", "--address=127.0.0.1", "--", f"pod/{pod.name}"
+        )
         async with AsyncExitStack() as stack:
             async with self._starts, asyncio.timeout(FORWARD_TIMEOUT_S):
                 started_at = monotonic()
                 kubectl = await stack.enter_async_context(
                     run_program([*command, f":{target.port}"], log.feed)
                 )
-                await kubectl.wait_for(kubectl.has_output)
+                await kubectl.try_wait_while_running(kubectl.has_output)
             if (port := forwarded_port(kubectl.output)) is None:
                 return
             # A refusal needs fewer round trips than the start of the forward did.
             wait_s = min(monotonic() - started_at, REFUSAL_WAIT_S)
             with await super()._dial(HostPort("127.0.0.1", port)), suppress(TimeoutError):
-                await asyncio.wait_for(kubectl.wait_for(log.refused), wait_s)
+                await asyncio.wait_for(kubectl.try_wait_while_running(log.refused), wait_s)
                 return
             forward.port, forward.error = port, None
-            self._decide(forward)
-            await kubectl.wait_for(log.refused)
+            self._mark_startup_finished(forward)
+            await kubectl.try_wait_while_running(log.refused)
 
-    def _decide(self, forward: _Forward) -> None:
+    def _mark_startup_finished(self, forward: _PortForward) -> None:
         forward.decided.set()
         if monotonic() - self._starting.pop(forward, inf) > SLOW_START_S:
-            self._interrupt()
+            self._record_interruption()

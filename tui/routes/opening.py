@@ -47,7 +47,7 @@ def current_tunnel() -> Tunnel | None:
     return route if isinstance(route, Tunnel) else None
 
 
-def entry_address(address: str) -> str:
+def resolve_seed_address(address: str) -> str:
     """Return the address at which to start reading a masterless cluster. With Kubernetes, a running
     pod replaces a host that isn't one, such as the name of a service.
     """

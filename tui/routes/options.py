@@ -61,16 +61,16 @@ class RouteOptions(NamedTuple):
     mapped: AddressMap
 
 
-def parse_route(via: str | None, maps: Iterable[str]) -> RouteOptions:
+def parse_route(tunnel_url: str | None, address_mappings: Iterable[str]) -> RouteOptions:
     """Parse the values of `--via` and `--map`. Raises ValueError."""
     mapped: dict[HostPort, HostPort] = {}
-    for announced, local in map(parse_map, maps):
+    for announced, local in map(parse_address_mapping, address_mappings):
         if mapped.setdefault(announced, local) != local:
             raise ValueError(f"{announced} is mapped to both {mapped[announced]} and {local}")
-    return RouteOptions(None if via is None else parse_via(via), mapped)
+    return RouteOptions(None if tunnel_url is None else parse_tunnel_url(tunnel_url), mapped)
 
 
-def parse_via(text: str) -> Via:
+def parse_tunnel_url(text: str) -> Via:
     """Parse a route. Raises ValueError, whose message omits the text because of passwords."""
     scheme, _, rest = text.partition("://")
     user, at, host = rest.removesuffix("/").rpartition("@")
@@ -84,7 +84,7 @@ def parse_via(text: str) -> Via:
     raise ValueError(f"invalid route; use {_FORMS.get(scheme, VIA_FORMS)}")
 
 
-def parse_map(text: str) -> tuple[HostPort, HostPort]:
+def parse_address_mapping(text: str) -> tuple[HostPort, HostPort]:
     """Parse `ANNOUNCED=LOCAL`. A LOCAL of digits is a port on 127.0.0.1. Raises ValueError."""
     left, _, right = text.lower().partition("=")
     announced = parse_host_port(left)

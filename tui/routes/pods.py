@@ -61,12 +61,12 @@ class Pod(Struct, frozen=True):
         )
         return host in (self.name, *self.ips) or bool(first and first in labels and in_namespace)
 
-    def host_like(self, example: str, other: Pod) -> str:
-        """Return the host of this pod that has the same form as `example`, a host of `other`."""
-        first, dot, rest = example.partition(".")
-        if self.ips and example in other.ips:
+    def host_in_same_format(self, example_host: str, example_pod: Pod) -> str:
+        """Return the host of this pod that has the same form as `example_host`, a host of `example_pod`."""
+        first, dot, rest = example_host.partition(".")
+        if self.ips and example_host in example_pod.ips:
             return self.ips[0]
-        if self.ips and first not in (other.name, other.spec.hostname):
+        if self.ips and first not in (example_pod.name, example_pod.spec.hostname):
             return re.sub("[.:]", "-", self.ips[0]) + dot + rest
         return (self.spec.hostname or self.name) + dot + rest if dot else self.name
 
@@ -86,7 +86,9 @@ def find_pod(pods: Iterable[Pod], host: str, namespace: str) -> Pod | None:
     return max(matches, key=lambda pod: pod.is_running, default=None)
 
 
-def list_pods_in_url(url: str, pods: Sequence[Pod], namespace: str, *, has_login: bool) -> str:
+def replace_url_hosts_with_pods(
+    url: str, pods: Sequence[Pod], namespace: str, *, allows_credentials: bool
+) -> str:
     """Replace the hosts in the URL of an external system with one entry for each pod.
 
     The first entry is the pattern. Its port, and the name before the `@` of an Erlang node, apply
@@ -94,7 +96,7 @@ def list_pods_in_url(url: str, pods: Sequence[Pod], namespace: str, *, has_login
     """
     scheme, _, location = url.partition("://")
     base, separator, query = location.partition("?")
-    if has_login:
+    if allows_credentials:
         login, at, entries = base.rstrip("/").rpartition("@")
         head, prefix, entry = login + at, "", entries.split(",")[0]
     else:
@@ -105,6 +107,8 @@ def list_pods_in_url(url: str, pods: Sequence[Pod], namespace: str, *, has_login
     if pattern is None:
         return url  # The adapter reports the invalid address.
     example = find_pod(pods, pattern.host, namespace)
-    hosts = [pod.host_like(pattern.host, example) if example else pod.name for pod in pods]
+    hosts = [
+        pod.host_in_same_format(pattern.host, example) if example else pod.name for pod in pods
+    ]
     listed = ",".join(f"{prefix}{HostPort(host, pattern.port)}" for host in hosts)
     return f"{scheme}://{head}{listed}{separator}{query}"

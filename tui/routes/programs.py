@@ -70,7 +70,7 @@ class Program(asyncio.SubprocessProtocol):
         del exc
         self.exited.set()
 
-    async def wait_for(self, event: asyncio.Event) -> bool:
+    async def try_wait_while_running(self, event: asyncio.Event) -> bool:
         """Wait until the event is set or the program exits, and return whether it still runs."""
         waits = [asyncio.create_task(each.wait()) for each in (event, self.exited)]
         try:
@@ -83,15 +83,15 @@ class Program(asyncio.SubprocessProtocol):
 
 @asynccontextmanager
 async def run_program(
-    arguments: Sequence[str], on_line: Callable[[str], None], *, prompts: bool = False
+    arguments: Sequence[str], on_line: Callable[[str], None], *, interactive: bool = False
 ) -> AsyncGenerator[Program]:
-    """Run a program until the block ends. Only with `prompts` can it use the terminal. Raises
+    """Run a program until the block ends. Only with `interactive` can it use the terminal. Raises
     RouteError if the program can't be started.
     """
     path = shutil.which(arguments[0])
     if path is None:
-        raise RouteError(f"{arguments[0]} is not on the PATH; install it", retry=False)
-    stdin = TERMINAL if prompts and _has_terminal() else os.devnull
+        raise RouteError(f"{arguments[0]} is not on the PATH; install it", retryable=False)
+    stdin = TERMINAL if interactive and _has_terminal() else os.devnull
     read_end, write_end = os.pipe()
     with open(read_end, "rb") as watched, open(write_end, "wb", buffering=0) as lifeline:  # noqa: ASYNC230
         try:
@@ -99,8 +99,8 @@ async def run_program(
                 lambda: Program(on_line),
                 *("/bin/sh", "-c", _WATCHDOG, "sh", stdin, os.path.abspath(path), *arguments[1:]),  # noqa: ASYNC240
                 stdin=watched,
-                start_new_session=not prompts,
-                env=None if prompts else {**os.environ, "SSH_ASKPASS_REQUIRE": "never"},
+                start_new_session=not interactive,
+                env=None if interactive else {**os.environ, "SSH_ASKPASS_REQUIRE": "never"},
             )
         except OSError as error:
             raise RouteError(f"cannot run {arguments[0]}: {error.strerror}") from None
@@ -119,7 +119,7 @@ async def run_program(
 
 
 @contextmanager
-def first_login() -> Generator[tuple[Callable[[str], None], float | None]]:
+def login_printer_and_timeout() -> Generator[tuple[Callable[[str], None], float | None]]:
     """Yield a function that shows a program's message to the user, and the timeout of the login.
 
     A message, such as a URL to visit, is shown only if the login is still waiting a moment later.

@@ -35,13 +35,13 @@ class SocksTunnel(Tunnel):
     async def _probe(self) -> None:
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S):
-                await self._greet()
+                await self._check_handshake()
                 with suppress(ProxyError, ConnectionError):
-                    (await self._request(PROBE_TARGET)).close()
+                    (await self._connect_via_proxy(PROBE_TARGET)).close()
         except TimeoutError:
             raise RouteError(f"no response within {PROBE_TIMEOUT_S:g} s") from None
 
-    async def _greet(self) -> None:
+    async def _check_handshake(self) -> None:
         """Check that the server is a usable proxy. The library's errors don't distinguish this."""
         try:
             with await Tunnel._dial(self, self._proxy) as sock:
@@ -54,7 +54,7 @@ class SocksTunnel(Tunnel):
         if reply != _ACCEPTED:
             raise RouteError("the server is not a SOCKS5 proxy, or it requires a password")
 
-    async def _request(self, target: HostPort) -> socket.socket:
+    async def _connect_via_proxy(self, target: HostPort) -> socket.socket:
         proxy = Proxy(ProxyType.SOCKS5, self._proxy.host, self._proxy.port or 0, rdns=True)
         try:
             sock = await proxy.connect(target.host, target.port or 0)
@@ -67,18 +67,24 @@ class SocksTunnel(Tunnel):
 
     async def _dial(self, target: HostPort) -> socket.socket:
         try:
-            return await self._request(target)
+            return await self._connect_via_proxy(target)
         except (ProxyError, ConnectionError) as error:
-            raise await self._explain(target, getattr(error, "error_code", None)) from None
+            raise await self._error_for_failed_connect(
+                target, getattr(error, "error_code", None)
+            ) from None
 
-    async def _explain(self, target: HostPort, reply_code: int | None) -> OSError:
+    async def _error_for_failed_connect(self, target: HostPort, reply_code: int | None) -> OSError:
         """Return the error for a connection that the proxy has rejected or closed."""
         if code := _ERRNOS.get(reply_code or 0):
             return OSError(code, os.strerror(code))
         if reply_code == _NOT_ALLOWED:
-            self._doubt(target, f"the proxy doesn't allow connections to {target}", blocked=True)
+            self._record_warning(
+                target, f"the proxy doesn't allow connections to {target}", tunnel_at_fault=True
+            )
             return RouteError("not allowed by the proxy")
         # The proxy of `ssh -D` gives no reason. A refusal is the most common one.
         closed = f"the proxy gave no reason for the failed connection to {target}"
-        self._doubt(target, f"{closed}, so either the node is down or the proxy can't reach it")
+        self._record_warning(
+            target, f"{closed}, so either the node is down or the proxy can't reach it"
+        )
         return OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))

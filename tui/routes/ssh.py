@@ -10,7 +10,7 @@ from typing import Final
 
 from tui.routes.diagnostics import SshLog
 from tui.routes.options import AddressMap, HostPort, SshServer
-from tui.routes.programs import Program, first_login, run_program
+from tui.routes.programs import Program, login_printer_and_timeout, run_program
 from tui.routes.socks import SocksTunnel
 from tui.routes.tunnel import RouteError
 
@@ -42,7 +42,7 @@ class SshTunnel(SocksTunnel):
         async with run_program(["ssh", _STAY_IN_FOREGROUND, "-V"], lambda _line: None) as ssh:
             await ssh.exited.wait()
         self._options += [_STAY_IN_FOREGROUND] if ssh.status == 0 else []
-        with first_login() as (relay, timeout_s):
+        with login_printer_and_timeout() as (relay, timeout_s):
             try:
                 await asyncio.wait_for(self._log_in(relay), timeout_s)
             except TimeoutError:
@@ -50,10 +50,10 @@ class SshTunnel(SocksTunnel):
 
     async def _probe(self) -> None:
         if self._session is None or self._session.done():
-            raise RouteError(self._log.reason)
+            raise RouteError(self._log.failure_reason)
         await super()._probe()
 
-    async def _restore(self) -> None:
+    async def _reconnect(self) -> None:
         """Keep the old connection if it responds again, because a new login might need a prompt."""
         with suppress(RouteError):
             return await self._probe()
@@ -63,24 +63,29 @@ class SshTunnel(SocksTunnel):
             return await self._log_in(None)
         except RouteError as error:
             step = "" if error.retry else "; restart the command to log in again"
-            raise RouteError(error.detail + step, retry=error.retry) from None
+            raise RouteError(error.detail + step, retryable=error.retry) from None
 
-    async def _log_in(self, relay: Callable[[str], None] | None) -> None:
-        """Start `ssh`, and make it the current session. It can prompt only if `relay` is given."""
+    async def _log_in(self, show_message: Callable[[str], None] | None) -> None:
+        """Start `ssh`, and make it the current session. It can prompt only if `show_message` is given."""
         with socket.create_server(("127.0.0.1", 0)) as reserved:
             port = reserved.getsockname()[1]
-        log = SshLog(port, lambda line: None if not relay or log.ready.is_set() else relay(line))
+        log = SshLog(
+            port,
+            lambda line: None if not show_message or log.ready.is_set() else show_message(line),
+        )
         (host, server_port), user = self._server
         arguments = ["ssh", "-N", "-T", "-D", f"127.0.0.1:{port}", *self._options]
-        arguments += [] if relay else ["-oBatchMode=yes"]
+        arguments += [] if show_message else ["-oBatchMode=yes"]
         arguments += ["-l", user] if user else []
         arguments += ["-p", str(server_port)] if server_port else []
         async with AsyncExitStack() as stack:
             ssh = await stack.enter_async_context(
-                run_program([*arguments, "--", host], log.feed, prompts=relay is not None)
+                run_program(
+                    [*arguments, "--", host], log.feed, interactive=show_message is not None
+                )
             )
-            if not await ssh.wait_for(log.ready) or not log.port:
-                raise RouteError(log.reason, retry=not log.rejected)
+            if not await ssh.try_wait_while_running(log.ready) or not log.port:
+                raise RouteError(log.failure_reason, retryable=not log.rejected)
             if self._session is not None:
                 self._session.cancel()
             self._log, self._proxy = log, HostPort("127.0.0.1", port)
@@ -89,16 +94,16 @@ class SshTunnel(SocksTunnel):
     async def _supervise(self, ssh: Program, cleanup: AsyncExitStack) -> None:
         async with cleanup:
             await ssh.exited.wait()
-            self._fail(RouteError(self._log.reason))
+            self._fail(RouteError(self._log.failure_reason))
 
-    async def _explain(self, target: HostPort, reply_code: int | None) -> OSError:
+    async def _error_for_failed_connect(self, target: HostPort, reply_code: int | None) -> OSError:
         del reply_code  # OpenSSH sends none.
         logged = target._replace(host=target.host[:_LOGGED_HOST_CHARS])
         for _ in range(LOG_WAITS):
             if error := self._log.failures.pop(logged, None):
                 if isinstance(error, RouteError):
                     text = f"cannot forward to {target} ({error.detail})"
-                    self._doubt(target, text, blocked=True)
+                    self._record_warning(target, text, tunnel_at_fault=True)
                 return error
             await asyncio.sleep(LOG_WAIT_S)
         return RouteError("ssh closed the connection")

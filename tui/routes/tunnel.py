@@ -40,14 +40,14 @@ CANCEL_AGAIN_S: Final = 2.5
 class RouteError(OSError):
     """An error of the route itself, which says nothing about the nodes."""
 
-    def __init__(self, detail: str, *, retry: bool = True) -> None:
+    def __init__(self, detail: str, *, retryable: bool = True) -> None:
         super().__init__(-1, detail)  # Like the resolver's errors, it has no system error number.
         self.detail = detail
-        self.retry = retry
+        self.retry = retryable
         """Whether another attempt is allowed. Repeating a rejected login can lock the account."""
 
 
-class Doubt(NamedTuple):
+class TunnelWarning(NamedTuple):
     """The reason why a failed connection doesn't prove that its node is down."""
 
     text: str
@@ -63,7 +63,7 @@ class Tunnel:
         """A noun phrase for messages, such as "the SSH connection to bastion"."""
         self.failure: RouteError | None = None
         """The reason why the route doesn't work now, or None if it does."""
-        self.doubts: dict[HostPort, Doubt] = {}
+        self.doubts: dict[HostPort, TunnelWarning] = {}
         """The doubts about the addresses whose latest connection failed."""
         self.maps_addresses = bool(mapped)
         self._mapped = mapped
@@ -82,7 +82,7 @@ class Tunnel:
     async def _probe(self) -> None:
         """Check the route without involving a node. Raises RouteError."""
 
-    async def _restore(self) -> None:
+    async def _reconnect(self) -> None:
         """Try once to make a failed route work, without prompts. Raises RouteError."""
         await self._probe()
 
@@ -95,7 +95,7 @@ class Tunnel:
     def open(self, timeout_s: float | None = None) -> None:
         """Set up the route, and return when it works or `failure` is set."""
         self._thread.start()
-        self._submit(self._guard(self._establish_within(timeout_s))).result()
+        self._submit(self._run_and_record_failure(self._establish_within(timeout_s))).result()
 
     def close(self) -> None:
         """Stop the route's programs and its thread."""
@@ -109,12 +109,12 @@ class Tunnel:
         """Start to connect to an announced address."""
         return self._submit(self._connect(HostPort(host, port)))
 
-    def check(self) -> Future[None]:
+    def check_health(self) -> Future[None]:
         """Start to check the route. The result is in `failure` when the future is done."""
-        return self._submit(self._check())
+        return self._submit(self._check_health())
 
     @property
-    def is_steady(self) -> bool:
+    def is_stable(self) -> bool:
         """Whether the route has worked for long enough that a failed connection is due to its node."""
         return self.failure is None and monotonic() - self._interrupted_at > UNSTEADY_S
 
@@ -140,26 +140,30 @@ class Tunnel:
         except ConnectionRefusedError:
             if local:
                 closed = f"{target}, to which {announced} is mapped, refuses connections"
-                self._doubt(target, f"{closed}, so either the node is down or the port is closed")
+                self._record_warning(
+                    target, f"{closed}, so either the node is down or the port is closed"
+                )
             raise
         self.doubts.pop(target, None)
         return sock
 
-    def _doubt(self, target: HostPort, text: str, *, blocked: bool = False) -> None:
+    def _record_warning(
+        self, target: HostPort, text: str, *, tunnel_at_fault: bool = False
+    ) -> None:
         if len(self.doubts) < DOUBTS_MAX:
-            self.doubts[target] = Doubt(text, blocked)
+            self.doubts[target] = TunnelWarning(text, tunnel_at_fault)
 
-    def _interrupt(self) -> None:
+    def _record_interruption(self) -> None:
         """Record that the route has just made a connection fail."""
         self._interrupted_at = monotonic()
 
-    async def _check(self) -> None:
+    async def _check_health(self) -> None:
         if self.failure is None:
             if self._checking is None or self._checking.done():
-                self._checking = self._tasks.spawn(self._guard(self._probe()))
+                self._checking = self._tasks.spawn(self._run_and_record_failure(self._probe()))
             await asyncio.shield(self._checking)
 
-    async def _guard(self, step: Coroutine[Any, Any, None]) -> None:
+    async def _run_and_record_failure(self, step: Coroutine[Any, Any, None]) -> None:
         try:
             await step
         except RouteError as error:
@@ -168,15 +172,15 @@ class Tunnel:
     def _fail(self, error: RouteError) -> None:
         if self.failure is None:
             self.failure = error
-            self._tasks.spawn(self._recover())
+            self._tasks.spawn(self._reconnect_until_restored())
 
-    async def _recover(self) -> None:
+    async def _reconnect_until_restored(self) -> None:
         restored = asyncio.Event()
 
         async def attempt() -> None:
             try:
                 async with asyncio.timeout(RESTORE_TIMEOUT_S):
-                    await self._restore()
+                    await self._reconnect()
                 restored.set()
             except RouteError as error:
                 self.failure = error if self.failure and self.failure.retry else self.failure
@@ -191,7 +195,7 @@ class Tunnel:
                 await asyncio.wait_for(restored.wait(), RESTORE_EVERY_S)
         for task in attempts:
             task.cancel()
-        self._interrupt()
+        self._record_interruption()
         self.doubts.clear()
         self.failure = None
 

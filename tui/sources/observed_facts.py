@@ -22,7 +22,7 @@ from cluster.facts import (
     RingsObserved,
     TrafficObserved,
 )
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import (
     NOT_REPORTED,
     GroupOpinion,
@@ -41,16 +41,16 @@ from tui.engines.poll import Poll, PolledNode
 from tui.sources.recovery_tracker import RecoveryTracker, down_nodes
 from tui.sources.sanitize import (
     FUNCTION_MAX,
-    safe_count,
+    clamp_count,
     safe_name,
-    safe_named_process,
     safe_text,
     sanitize_evidence,
     sanitize_group_view,
+    sanitize_named_process,
     sanitize_ring_layout,
     sanitize_skipped_check,
 )
-from tui.view.ring_ranges import below
+from tui.view.ring_ranges import degraded_count_and_share
 
 GROUPS_MAX: Final = 64
 RINGS_MAX: Final = 32
@@ -97,7 +97,9 @@ class ObservedStateDiffer:
         """
         rows = self._latest_node_reports(poll)
         if not rows:  # The last known state remains on display, but rates and checks expire.
-            return self._changed([TrafficObserved(()), ChecksSkipped(()), EvidenceObserved(None)])
+            return self._select_changed_payloads(
+                [TrafficObserved(()), ChecksSkipped(()), EvidenceObserved(None)]
+            )
         if not poll.rows:
             return []
         down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
@@ -115,14 +117,14 @@ class ObservedStateDiffer:
         links = self._meter.measure(rows, poll.at)
         if poll.at - self._traffic_at >= RATE_WINDOW_US:
             current.append(TrafficObserved(links))
-        changes = self._changed(current)
+        changes = self._select_changed_payloads(current)
         if any(isinstance(payload, TrafficObserved) for payload in changes):
             self._traffic_at = poll.at
         changes += self._named_process_changes(poll.named_processes)
         processes = None if poll.named_processes is None else self._processes
         return [*changes, *map(RecoveryObserved, self._recoveries.update(poll, down, processes))]
 
-    def _changed(self, current: list[Payload]) -> list[Payload]:
+    def _select_changed_payloads(self, current: list[Payload]) -> list[Payload]:
         changes = [payload for payload in current if payload != self._reported[type(payload)]]
         self._reported |= {type(payload): payload for payload in changes}
         return changes
@@ -138,13 +140,13 @@ class ObservedStateDiffer:
             for name, (at, row) in self._rows.items()
             if name not in poll.rows and name not in poll.silent and poll.at - at < SLOW_NODE_US
         } | {name: (poll.at, row) for name, row in poll.rows.items()}
-        return [self._rows[name][1] for name in sorted(self._rows, key=natural_order)]
+        return [self._rows[name][1] for name in sorted(self._rows, key=natural_sort_key)]
 
     def _named_process_changes(self, reported: tuple[NamedProcess, ...] | None) -> list[Payload]:
         if reported is None or reported == self._raw_processes:
             return []
         old_total, self._raw_processes = len(self._processes), reported
-        self._processes = tuple(dict.fromkeys(map(safe_named_process, reported)))
+        self._processes = tuple(dict.fromkeys(map(sanitize_named_process, reported)))
         counts = Counter((process.registry, process.name) for process in self._processes)
         ranked = sorted(
             self._processes, key=lambda p: (counts[p.registry, p.name] == 1, p.registry, p.name)
@@ -156,7 +158,7 @@ class ObservedStateDiffer:
         return [NamesObserved(added, removed, len(ranked))] if changed else []
 
 
-def _by_popularity(
+def _group_nodes_by_opinion(
     opinions: Iterable[tuple[NodeId, Opinion]],
 ) -> list[tuple[tuple[NodeId, ...], Opinion]]:
     """Return each distinct opinion with the nodes that hold it, most common first."""
@@ -172,13 +174,15 @@ def _merge_group_reports(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]
             views.setdefault((view.kind, view.name), []).append((row.name, view))
     groups: list[ObservedGroup] = []
     for (kind, name), held in sorted(views.items()):
-        opinions = (GroupOpinion(nodes, v.members, v.down) for nodes, v in _by_popularity(held))
+        opinions = (
+            GroupOpinion(nodes, v.members, v.down) for nodes, v in _group_nodes_by_opinion(held)
+        )
         groups.append(ObservedGroup(kind, name, tuple(opinions)))
     return tuple(sorted(groups, key=lambda group: len(group.opinions) == 1)[:GROUPS_MAX])
 
 
 def _merge_ring_reports(
-    reports: list[PolledNode], down: Collection[NodeId], internal: tuple[str, ...] = ()
+    reports: list[PolledNode], down: Collection[NodeId], internal_prefixes: tuple[str, ...] = ()
 ) -> RingsObserved:
     # Equal layouts become one object, so that the names can be grouped by identity.
     canonical: dict[RingLayout, RingLayout] = {}
@@ -190,7 +194,7 @@ def _merge_ring_reports(
     names_by_layouts: dict[tuple[RingLayout | None, ...], list[str]] = {}
     names = sorted(
         {name for row in reports for name in row.rings},
-        key=lambda name: (name.startswith(internal), name),
+        key=lambda name: (name.startswith(internal_prefixes), name),
     )
     for name in names:
         layouts = tuple(by_id.get(id(row.rings.get(name))) for row in reports)
@@ -198,23 +202,28 @@ def _merge_ring_reports(
     rings: list[ObservedRing] = []
     for layouts, shared in names_by_layouts.items():
         held = list(zip((row.name for row in reports), layouts, strict=True))
-        ranked = _by_popularity((node, each) for node, each in held if each is not None)
+        ranked = _group_nodes_by_opinion((node, each) for node, each in held if each is not None)
         opinions = tuple(RingOpinion(*opinion) for opinion in ranked)
         listed = tuple(safe_text(name, FUNCTION_MAX) for name in shared[:RING_NAMES_MAX])
         lacking = tuple(node for node, each in held if each is None)
         rings.append(ObservedRing(listed, len(shared), opinions, lacking))
     if len(rings) > RINGS_MAX:
-        kept = sorted(rings, key=lambda ring: _severity(ring, down), reverse=True)[:RINGS_MAX]
+        kept = sorted(rings, key=lambda ring: _severity_sort_key(ring, down), reverse=True)[
+            :RINGS_MAX
+        ]
         rings = sorted(kept, key=lambda ring: ring.names)
     return RingsObserved(tuple(rings), len(names))
 
 
-def _severity(ring: ObservedRing, down: Collection[NodeId]) -> tuple[bool, bool, bool, bool, int]:
+def _severity_sort_key(
+    ring: ObservedRing, down: Collection[NodeId]
+) -> tuple[bool, bool, bool, bool, int]:
     layout = ring.layout
     lost, no_quorum, degraded = (
-        below(layout, down, needed)[0] > 0 for needed in (1, layout.quorum, layout.replicas)
+        degraded_count_and_share(layout, down, needed)[0] > 0
+        for needed in (1, layout.quorum, layout.replicas)
     )
-    return lost, no_quorum, not ring.agreed, degraded, ring.count
+    return lost, no_quorum, not ring.all_nodes_agree, degraded, ring.count
 
 
 class _TrafficSnapshot(NamedTuple):
@@ -235,14 +244,16 @@ class _TrafficMeter:
 
     def measure(self, reports: list[PolledNode], time_us: int) -> tuple[LinkTraffic, ...]:
         """Return the traffic of each link. A rate is unknown until there are two readings."""
-        self._readings = {row.name: self._read(row, row.traffic_at or time_us) for row in reports}
+        self._readings = {
+            row.name: self._take_snapshot(row, row.traffic_at or time_us) for row in reports
+        }
         links: list[LinkTraffic] = []
         for row in reports:
             hints = {hint.target: hint.count for hint in row.hints if hint.count}
             rates = self._readings[row.name].rates
-            for peer in sorted({*row.traffic, *hints}, key=natural_order):
+            for peer in sorted({*row.traffic, *hints}, key=natural_sort_key):
                 queued = row.traffic.get(peer, PeerTraffic()).queued_bytes
-                queued = NOT_REPORTED if queued < 0 else safe_count(queued)
+                queued = NOT_REPORTED if queued < 0 else clamp_count(queued)
                 rate = rates.get(peer, (NOT_REPORTED, NOT_REPORTED))
                 links.append(
                     LinkTraffic(row.name, safe_name(peer), *rate, queued, hints.get(peer, 0))
@@ -251,10 +262,10 @@ class _TrafficMeter:
             links.sort(key=lambda k: (k.hints, k.queued_bytes, k.bytes_per_s), reverse=True)
         return tuple(links[:LINKS_MAX])
 
-    def _read(self, row: PolledNode, time_us: int) -> _TrafficSnapshot:
-        last = self._readings.get(row.name)
+    def _take_snapshot(self, node: PolledNode, time_us: int) -> _TrafficSnapshot:
+        last = self._readings.get(node.name)
         if last is None or not last.counters or time_us < last.at:
-            return _TrafficSnapshot(time_us, row.traffic, {})
+            return _TrafficSnapshot(time_us, node.traffic, {})
         if time_us - last.at < RATE_WINDOW_US:
             return last
         seconds = (time_us - last.at) / 1e6
@@ -263,10 +274,10 @@ class _TrafficMeter:
                 _rate_per_second(old.messages_sent, new.messages_sent, seconds),
                 _rate_per_second(old.bytes_sent, new.bytes_sent, seconds),
             )
-            for peer, new in row.traffic.items()
+            for peer, new in node.traffic.items()
             if (old := last.counters.get(peer)) is not None
         }
-        return _TrafficSnapshot(time_us, row.traffic, rates)
+        return _TrafficSnapshot(time_us, node.traffic, rates)
 
 
 def _rate_per_second(old: int, new: int, seconds: float) -> float:
@@ -276,4 +287,4 @@ def _rate_per_second(old: int, new: int, seconds: float) -> float:
     """
     if not 0 <= old <= new:
         return NOT_REPORTED
-    return float(f"{safe_count(new - old) / seconds:.3g}")
+    return float(f"{clamp_count(new - old) / seconds:.3g}")

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.members import NOBODY, MemberState, NodeId, natural_order
+from cluster.values.members import NOBODY, MemberState, NodeId, natural_sort_key
 from cluster.values.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
 from tui.engines.grouping import group_pairs
 from tui.engines.poll import Poll, reported_states
@@ -78,7 +78,7 @@ class RecoveryTracker:
         `processes` is None if the poll didn't read the named processes.
         """
         for name in sorted(down - self._down):
-            self._open(name, poll.at, self._hosted.pop(name, []))
+            self._record_failure(name, poll.at, self._hosted.pop(name, []))
         self._down = down
         self._responded_at |= dict.fromkeys(poll.rows, poll.at)
         if processes is not None:
@@ -89,7 +89,7 @@ class RecoveryTracker:
         stages = [sanitize_recovery_stage(stage) for stage in poll.recovery]
         for name in dict.fromkeys((*hints, *(stage.subject for stage in stages))):
             if name not in self._failures and len(self._failures) < RECOVERIES_MAX:
-                self._open(name, poll.at, [])
+                self._record_failure(name, poll.at, [])
         changed: list[NodeRecovery] = []
         for failure in self._failures.values():
             name = failure.subject
@@ -112,7 +112,7 @@ class RecoveryTracker:
                 changed.append(recovery)
         return changed
 
-    def _open(self, name: NodeId, time_us: int, hosted: list[NamedProcess]) -> None:
+    def _record_failure(self, name: NodeId, time_us: int, hosted: list[NamedProcess]) -> None:
         self._failures.pop(name, None)
         if len(self._failures) >= RECOVERIES_MAX:
             del self._failures[next(iter(self._failures))]
@@ -180,21 +180,23 @@ def _drop_unfinished_hint_stages(failure: _NodeFailure) -> None:
 
 
 def _update_hint_stages(
-    failure: _NodeFailure, hint_count: int, unit: str, time_us: int, *, is_down: bool
+    failure: _NodeFailure, hint_count: int, hint_unit: str, time_us: int, *, is_down: bool
 ) -> None:
     subject, stages = failure.subject, failure.derived
     store, deliver = stages.get(STORE_HINTS), stages.get(DELIVER_HINTS)
     if hint_count and (deliver is None or deliver.state == "done"):
         stages.pop(STORE_HINTS, None)
-        store, deliver = None, RecoveryStage(subject, DELIVER_HINTS, "waiting", unit=unit)
+        store, deliver = None, RecoveryStage(subject, DELIVER_HINTS, "waiting", unit=hint_unit)
     if deliver is None or deliver.state in ("done", "manual"):
         return
     if is_down:
         detail = f"Other nodes store the writes for {subject} as hints."
-        store = store or RecoveryStage(subject, STORE_HINTS, "running", detail, 0, 0, unit, time_us)
+        store = store or RecoveryStage(
+            subject, STORE_HINTS, "running", detail, 0, 0, hint_unit, time_us
+        )
         store = replace(store, state="running", done=max(store.done, hint_count), ended_at=0)
         detail = f"The hints are delivered when {subject} returns."
-        deliver = RecoveryStage(subject, DELIVER_HINTS, "waiting", detail, 0, hint_count, unit)
+        deliver = RecoveryStage(subject, DELIVER_HINTS, "waiting", detail, 0, hint_count, hint_unit)
         if not hint_count:
             store = replace(store, state="done", ended_at=time_us)
             detail = f"The hints disappeared before {subject} returned, so it needs a repair."
@@ -206,7 +208,14 @@ def _update_hint_stages(
         started_at = deliver.started_at or time_us
         detail = f"{subject} receives the writes that it missed."
         deliver = RecoveryStage(
-            subject, DELIVER_HINTS, "running", detail, total - hint_count, total, unit, started_at
+            subject,
+            DELIVER_HINTS,
+            "running",
+            detail,
+            total - hint_count,
+            total,
+            hint_unit,
+            started_at,
         )
         if not hint_count:
             detail = f"No hints for {subject} remain."
@@ -256,5 +265,5 @@ def _summarize_recovery(failure: _NodeFailure) -> NodeRecovery:
         (*derived, *failure.reported.values()),
         tuple(moves[:MOVES_MAX]),
         len(moves),
-        tuple(sorted(hosts.items(), key=lambda item: natural_order(item[0]))),
+        tuple(sorted(hosts.items(), key=lambda item: natural_sort_key(item[0]))),
     )

@@ -25,14 +25,14 @@ from tui.engines.errors import PollError
 from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState, reported_states
 from tui.engines.registry import ENGINES
 from tui.routes.findings import (
-    doubt_findings,
     route_failed_finding,
     stray_pod_findings,
     suggest_route_finding,
+    tunnel_warning_findings,
     wrong_mapping_finding,
 )
 from tui.routes.kubernetes import KubernetesTunnel
-from tui.routes.pods import list_pods_in_url
+from tui.routes.pods import replace_url_hosts_with_pods
 from tui.routes.tunnel import Tunnel
 
 if TYPE_CHECKING:
@@ -78,38 +78,38 @@ class RoutedAdapter:
     async def look(self, every_us: int) -> Poll:
         tunnel, deadline, earlier = self._tunnel, monotonic() + HOLD_MAX_S, {}
         while tunnel.failure is None:
-            was_steady = tunnel.is_steady
+            was_steady = tunnel.is_stable
             poll = await (await self._current_adapter()).look(every_us)
             earlier = {n: row for n, row in (earlier | poll.rows).items() if n not in poll.silent}
             has_new_failures = bool(poll.silent.keys() - (self._last.silent if self._last else {}))
-            is_disturbed = has_new_failures and not (was_steady and tunnel.is_steady)
+            is_disturbed = has_new_failures and not (was_steady and tunnel.is_stable)
             is_too_early = not (self._last or earlier or self.failure)
             if (is_disturbed or is_too_early) and monotonic() < deadline:
                 await asyncio.sleep(EVERY_S)
                 continue
             if has_new_failures or (not earlier and monotonic() - self._confirmed_at > SILENCE_S):
-                await asyncio.wrap_future(tunnel.check())
+                await asyncio.wrap_future(tunnel.check_health())
                 self._confirmed_at = monotonic()
             elif earlier:
                 self._confirmed_at = monotonic()
             if tunnel.failure is None:
-                doubts = doubt_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
+                doubts = tunnel_warning_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
                 rows = self._mark_replaced_nodes_left(earlier, poll.silent)
                 self._last = replace(poll, rows=rows, findings=(*poll.findings, *doubts))
-                self._last = self._with_wrong_mappings(self._last)
+                self._last = self._with_address_mapping_warnings(self._last)
                 return self._last
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
         return replace(last, rows={}, findings=findings, unsettled=False, pending=())
 
-    def _with_wrong_mappings(self, poll: Poll) -> Poll:
+    def _with_address_mapping_warnings(self, poll: Poll) -> Poll:
         """Explain the members that weren't read because their address is mapped to another node."""
         adapter = self._adapter
         if not self._tunnel.maps_addresses or not isinstance(adapter, PollingAdapter):
             return poll
         notices = [
             wrong_mapping_finding(name, member.address, adapter.name_of(other))
-            for member, other in adapter.poller.misdirected_members()
+            for member, other in adapter.poller.misrouted_member_and_actual_pairs()
             if reported_states(poll.rows, name := adapter.name_of(member)) == {MemberState.ALIVE}
         ]
         checks = (SkippedCheck("health", notice.detail, notice.nodes) for notice in notices)
@@ -120,7 +120,7 @@ class RoutedAdapter:
         )
 
     def _mark_replaced_nodes_left(
-        self, rows: dict[NodeId, PolledNode], silent: Collection[NodeId]
+        self, rows: dict[NodeId, PolledNode], unresponsive: Collection[NodeId]
     ) -> dict[NodeId, PolledNode]:
         """Mark a node as having left if it is named after a pod that is gone, and the adapter no
         longer expects it. The pod's successor has another name, so the node never returns.
@@ -129,12 +129,14 @@ class RoutedAdapter:
         if not isinstance(tunnel, KubernetesTunnel):
             return rows
         self._named_after_pods += [
-            n for n in (*rows, *silent) if "@" in n and n not in self._named_after_pods
+            n for n in (*rows, *unresponsive) if "@" in n and n not in self._named_after_pods
         ]
         left = {
             name: PolledState(MemberState.LEFT)
             for name in self._named_after_pods
-            if name not in rows and name not in silent and not tunnel.pod_at(name.partition("@")[2])
+            if name not in rows
+            and name not in unresponsive
+            and not tunnel.pod_at(name.partition("@")[2])
         }
         return {name: replace(row, opinions=row.opinions | left) for name, row in rows.items()}
 
@@ -151,7 +153,9 @@ class RoutedAdapter:
                 self._pods = {pod.name: now for pod in pods}
                 has_login = ENGINES[self._address.partition("://")[0]].login
                 namespace = tunnel.selection.namespace
-                url = list_pods_in_url(self._address, pods, namespace, has_login=has_login)
+                url = replace_url_hosts_with_pods(
+                    self._address, pods, namespace, allows_credentials=has_login
+                )
                 self._adapter = self._open_adapter(url)
         assert self._adapter is not None, "a Kubernetes tunnel opens only if a pod is running"
         return self._adapter
@@ -171,7 +175,7 @@ def _has_unconfirmed_failure(poll: Poll) -> bool:
     return any(not each or MemberState.ALIVE in each for each in states)
 
 
-def suggest_route(poll: Poll, adapter: object) -> Poll:
+def with_tunnel_advice(poll: Poll, adapter: object) -> Poll:
     """Add advice to a direct poll if members that their peers can reach were never connected."""
     names = [
         name
@@ -196,17 +200,17 @@ def suggest_route(poll: Poll, adapter: object) -> Poll:
     return replace(poll, findings=(*poll.findings, advice))
 
 
-def own_route_findings(
-    tunnel: Tunnel | None, members: Collection[Claim], read: Collection[NodeId]
+def check_route_to_members(
+    tunnel: Tunnel | None, members: Collection[Claim], reachable: Collection[NodeId]
 ) -> tuple[Finding, ...]:
-    """Return the findings about the route to a masterless cluster. `read` has the members that
+    """Return the findings about the route to a masterless cluster. `reachable` has the members that
     this machine can reach.
     """
     alive = (member for member in members if member.state is MemberState.ALIVE)
-    unreachable = [m.http_address for m in alive if m.http_address and m.name not in read]
+    unreachable = [m.http_address for m in alive if m.http_address and m.name not in reachable]
     if tunnel is None:
         return (suggest_route_finding(unreachable),) if unreachable else ()
-    doubts = doubt_findings(tunnel) if unreachable else ()
+    doubts = tunnel_warning_findings(tunnel) if unreachable else ()
     if not isinstance(tunnel, KubernetesTunnel):
         return doubts
     addresses = (a for member in members for a in (member.gossip, member.http_address))

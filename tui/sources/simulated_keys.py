@@ -16,14 +16,14 @@ from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
 
 
-def to_request(number: int, operation: KeyOperation) -> ManualRequest:
+def to_request(request_id: int, operation: KeyOperation) -> ManualRequest:
     """Return the request that performs a key operation in a simulation."""
     key, value = operation.key.encode(), operation.value.encode()
-    request = ManualRequest(number, operation.kind, operation.node, key, value)
+    request = ManualRequest(request_id, operation.kind, operation.node, key, value)
     return replace(request, r=operation.r, w=operation.w, increments=operation.increments)
 
 
-def finished_operation(result: RequestResult) -> KeyOperation:
+def operation_from_result(result: RequestResult) -> KeyOperation:
     """Return the key operation that a result ends, whether the user or a link started it."""
     request = result.request
     assert request is not None

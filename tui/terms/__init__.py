@@ -7,7 +7,14 @@ from typing import Final
 
 from tui.terms.definitions import TERMS, Term
 
-__all__ = ["TERMS", "TERM_NAMES", "Term", "look_up", "not_found", "suggest"]
+__all__ = [
+    "TERMS",
+    "TERM_NAMES",
+    "Term",
+    "look_up",
+    "suggest_similar_terms",
+    "unknown_term_message",
+]
 
 TERM_NAMES: Final = tuple(term.name for term in TERMS)
 _SUGGESTIONS_MAX: Final = 3
@@ -31,7 +38,7 @@ def look_up(word: str) -> Term | None:
     return next((_BY_SPELLING[each] for each in singulars if each in _BY_SPELLING), None)
 
 
-def suggest(word: str) -> list[str]:
+def suggest_similar_terms(word: str) -> list[str]:
     """Return the names of the terms that resemble or contain a word, the most similar first."""
     from difflib import get_close_matches
 
@@ -42,8 +49,8 @@ def suggest(word: str) -> list[str]:
     return list(names)[:_SUGGESTIONS_MAX]
 
 
-def not_found(word: str) -> str:
+def unknown_term_message(word: str) -> str:
     """Return the message for a word that is not a term, with suggestions if there are any."""
     message = f'"{word}" is not in the glossary.'
-    names = suggest(word)
+    names = suggest_similar_terms(word)
     return f"{message} Did you mean {' or '.join(names)}?" if names else message

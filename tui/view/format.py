@@ -13,7 +13,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.view.model import LAB, OBSERVER
-from tui.view.text_width import clip, clip_end, text_width
+from tui.view.text_width import clip, fitting_suffix, text_width
 
 Tone = Literal["plain", "good", "warn", "bad", "muted"]
 
@@ -50,7 +50,7 @@ class StatusLine(Struct, frozen=True):
     """Identifies the message of a line that is not built from findings."""
 
     @property
-    def whole(self) -> str:
+    def full_text(self) -> str:
         return f"{self.text} {self.rest}" if self.rest else self.text
 
     def text_for_width(self, width: int) -> str:
@@ -73,8 +73,8 @@ class StatusLine(Struct, frozen=True):
 # --- Durations ------------------------------------------------------------------------------------------------
 
 
-def duration(us: int, *, minutes: bool = True) -> str:
-    """Format microseconds as 3 ms, 0.34 s, 3 min 20 s, 5 h or 30 days. Without `minutes`, use
+def duration(us: int, *, use_minutes: bool = True) -> str:
+    """Format microseconds as 3 ms, 0.34 s, 3 min 20 s, 5 h or 30 days. Without `use_minutes`, use
     seconds for long durations too.
     """
     us = max(0, us)
@@ -82,9 +82,9 @@ def duration(us: int, *, minutes: bool = True) -> str:
         return f"{(us + 500) // 1_000} ms" if us >= 500 or not us else "<1 ms"
     if us < 995_000:
         return f"{us / 1e6:.2f} s"
-    if us < 59_950_000 or (not minutes and us < 99_950_000):
+    if us < 59_950_000 or (not use_minutes and us < 99_950_000):
         return f"{us / 1e6:.1f} s"
-    if not minutes:
+    if not use_minutes:
         return f"{us / 1e6:.0f} s"
     total_minutes, rest = divmod(us // 1_000_000, 60)
     if total_minutes < 120:
@@ -112,7 +112,7 @@ def age(us: int) -> str:
     return f"{us / 3600e6:.0f}h"
 
 
-def elapsed(seconds: int) -> str:
+def format_stopwatch(seconds: int) -> str:
     """Format seconds like a stopwatch, such as 0:42, 3:07 or 1:02:33."""
     minutes, seconds = divmod(seconds, 60)
     hours, minutes = divmod(minutes, 60)
@@ -122,7 +122,7 @@ def elapsed(seconds: int) -> str:
 def format_running_time(us: int) -> str:
     """Format a running duration without rapidly changing digits, such as 0.4 s, 42 s or 3:07."""
     if us >= 60_000_000:
-        return elapsed(us // 1_000_000)
+        return format_stopwatch(us // 1_000_000)
     return f"{max(0, us) / 1e6:.1f} s" if us < 10_000_000 else f"{us // 1_000_000} s"
 
 
@@ -147,7 +147,7 @@ def short_number(value: float) -> str:
     return f"{value / 1e3:,.0f}k" if value < 999_500 else f"{value / 1e6:,.1f}M"
 
 
-def size(count: float) -> str:
+def format_bytes(count: float) -> str:
     """Format a number of bytes, such as 412 B, 4.1 kB or 1.2 MB."""
     if count < 999.5:
         return f"{count:.0f} B"
@@ -161,27 +161,27 @@ def counted(count: int, singular: str, plural: str = "") -> str:
     return f"{count:,} {singular if count == 1 else plural or singular + 's'}"
 
 
-def share_of_keys(ring: RingTable, partitions: int) -> str:
+def format_ring_share(ring: RingTable, partition_count: int) -> str:
     """Describe a portion of the key space, such as "12 of 64 partitions". For a system that uses
     hash slots, the text is like "67% of the slots".
     """
     if not ring.slots:
-        return f"{partitions} of {ring.partitions} partitions"
-    if partitions == ring.partitions:
+        return f"{partition_count} of {ring.partitions} partitions"
+    if partition_count == ring.partitions:
         return "all slots"
-    return f"{slot_percent(ring, partitions)}% of the slots"
+    return f"{percent_of_ring(ring, partition_count)}% of the slots"
 
 
-def slot_percent(ring: RingTable, partitions: int) -> int:
+def percent_of_ring(ring: RingTable, partition_count: int) -> int:
     """Return the share of some partitions in percent. It is 0 or 100 only if that is exact."""
-    return max(partitions * 100 // ring.partitions, min(partitions, 1))
+    return max(partition_count * 100 // ring.partitions, min(partition_count, 1))
 
 
-def partition_amount(ring: RingTable | None, partitions: int) -> str:
+def format_partitions(ring: RingTable | None, count: int) -> str:
     """Count partitions, or give their share if they only group the hash slots of another system."""
     if ring is not None and ring.slots:
-        return f"{slot_percent(ring, partitions)}% of slots"
-    return counted(partitions, "partition")
+        return f"{percent_of_ring(ring, count)}% of slots"
+    return counted(count, "partition")
 
 
 # --- Names -----------------------------------------------------------------------------------------
@@ -191,15 +191,15 @@ NAME: Final = re.compile(r"[\w.+~-]+@[\w.:+~-]*\w|[\w.@-]*\w")
 _WORD: Final = re.compile(r"\d+|[^\W\d_]+|.")
 
 
-def listed(names: Sequence[NodeId], limit: int = 5) -> str:
-    """Join names with spaces, or return their count if there are more than `limit`."""
-    return " ".join(names) if len(names) <= limit else f"{len(names):,} nodes"
+def join_spaced(names: Sequence[NodeId], max_names: int = 5) -> str:
+    """Join names with spaces, or return their count if there are more than `max_names`."""
+    return " ".join(names) if len(names) <= max_names else f"{len(names):,} nodes"
 
 
-def joined(names: Sequence[NodeId], limit: int = 5) -> str:
-    """Join names as in "n3 and n4", or return their count if there are more than `limit`."""
-    if len(names) < 2 or len(names) > limit:
-        return listed(names, limit)
+def joined(names: Sequence[NodeId], max_names: int = 5) -> str:
+    """Join names as in "n3 and n4", or return their count if there are more than `max_names`."""
+    if len(names) < 2 or len(names) > max_names:
+        return join_spaced(names, max_names)
     return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
@@ -216,7 +216,7 @@ def abbreviate_name(name: str, max_width: int, tail_width: int | None = None) ->
         return name
     kept = max(0, max_width - 1)
     tail_width = max(0, min(kept, (kept + 1) // 2 if tail_width is None else tail_width))
-    return f"{clip(name, kept - tail_width)}…{clip_end(name, tail_width)}"
+    return f"{clip(name, kept - tail_width)}…{fitting_suffix(name, tail_width)}"
 
 
 def _last_octets(name: str, count: int) -> str:
@@ -226,7 +226,7 @@ def _last_octets(name: str, count: int) -> str:
     return "." + ".".join(octets[-count:]) if is_address else name
 
 
-def _differing_words(names: list[str]) -> list[str]:
+def _strip_common_affixes(names: list[str]) -> list[str]:
     """Remove the words and numbers with which all names begin or end, such as "web-" in "web-11"."""
     words = [_WORD.findall(name) for name in names]
     start, end = len(commonprefix(words)), len(commonprefix([each[::-1] for each in words]))  # noqa: RUF071
@@ -250,8 +250,8 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
         [name.rpartition("@")[2] for name in full_names],
         [name if "@" in name else name.rpartition(":")[2] for name in full_names],
         *([_last_octets(name, count) for name in full_names] for count in (1, 2)),
-        _differing_words(full_names),
-        _differing_words([name.partition("@")[0] for name in full_names]),
+        _strip_common_affixes(full_names),
+        _strip_common_affixes([name.partition("@")[0] for name in full_names]),
         [abbreviate_name(name.partition("@")[0], max_width) for name in full_names],
         [abbreviate_name(name, max_width) for name in full_names],
         [abbreviate_name(name.partition("@")[0], max_width, max_width - 2) for name in full_names],
@@ -269,11 +269,13 @@ def singular_or_plural(names: Sized, singular: str, plural: str) -> str:
     return singular if len(names) == 1 else plural
 
 
-def with_verb(names: Sequence[NodeId], singular: str, plural: str, limit: int = 5) -> str:
-    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `limit`
+def with_verb(
+    names: Sequence[NodeId], singular_verb: str, plural_verb: str, max_names: int = 5
+) -> str:
+    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `max_names`
     nodes are counted instead of listed.
     """
-    return f"{joined(names, limit)} {singular_or_plural(names, singular, plural)}"
+    return f"{joined(names, max_names)} {singular_or_plural(names, singular_verb, plural_verb)}"
 
 
 def capitalized(text: str) -> str:

@@ -9,7 +9,8 @@ import zlib
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from tui.view.murmur3 import cassandra_token, invalid_key_reason, lacks_type_hint
+from cluster.errors import ErrorText
+from tui.view.murmur3 import cassandra_token, invalid_key_reason, lacks_cql_type_prefix
 from tui.view.phash2 import libring_position
 
 
@@ -26,13 +27,13 @@ class KeyHash(NamedTuple):
     """Returns whether a key is hashed as text although the system also has other key types."""
 
 
-def partitioned_doc_position(document_id: bytes) -> int:
+def couchdb_partitioned_hash(document_id: bytes) -> int:
     """Return the position of a document in a partitioned CouchDB database."""
     is_design = document_id.startswith(b"_design/")
     return zlib.crc32(document_id if is_design else document_id.partition(b":")[0])
 
 
-def document_id_error(document_id: bytes) -> str:
+def document_id_error(document_id: bytes) -> ErrorText:
     """Return the reason why CouchDB rejects a document id, or an empty string if it is valid."""
     if not document_id:
         return "a document id can't be empty"
@@ -42,7 +43,7 @@ def document_id_error(document_id: bytes) -> str:
     return ""
 
 
-def partitioned_id_error(document_id: bytes) -> str:
+def partitioned_doc_id_error(document_id: bytes) -> ErrorText:
     """Return the reason why a partitioned CouchDB database rejects a document id, or an empty string
     if it is valid.
     """
@@ -55,9 +56,9 @@ def partitioned_id_error(document_id: bytes) -> str:
 KEY_HASHES: Final[dict[str, KeyHash]] = {
     "crc32": KeyHash("CRC-32", zlib.crc32),
     "crc32-partition": KeyHash(
-        "CRC-32 of the partition", partitioned_doc_position, partitioned_id_error
+        "CRC-32 of the partition", couchdb_partitioned_hash, partitioned_doc_id_error
     ),
-    "murmur3": KeyHash("Murmur3", cassandra_token, invalid_key_reason, lacks_type_hint),
+    "murmur3": KeyHash("Murmur3", cassandra_token, invalid_key_reason, lacks_cql_type_prefix),
     "phash2": KeyHash("erlang:phash2", libring_position),
 }
 """The known functions, by the name that `RingLayout.hash_function` contains."""

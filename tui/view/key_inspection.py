@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from cluster.values.versions import CopyShown
+from cluster.values.versions import ReplicaJson
 
 
 class KeyCopy(Struct, frozen=True):
@@ -21,7 +21,7 @@ class KeyCopy(Struct, frozen=True):
     node: NodeId
     at: int
     """The time of the response in microseconds since 1970, or 0 if there was none."""
-    held: CopyShown | None = None
+    held: ReplicaJson | None = None
     error: str = msgspec.field(name="trouble", default="")
 
 

@@ -121,17 +121,17 @@ def format_stored_value(value: bytes) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
-def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) -> str:
+def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHARS_MAX) -> str:
     """Return the state of an operation as a sentence that starts with the outcome."""
-    key, via = truncate_label(operation.key, limit), f"via {operation.node}"
+    key, via = truncate_label(operation.key, max_value_chars), f"via {operation.node}"
     writing = operation.kind == "put"
     noun = "Write" if writing else "Read"
     replicas = joined(operation.replicas)
-    values = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
+    values = ", ".join(f'"{truncate_label(value, max_value_chars)}"' for value in operation.values)
     if operation.missed is not None:
         result = f"= {values}" if values else "was not found"
         cause = STALE_CAUSES[operation.missed.cause][0]
-        value = truncate_label(operation.missed.value, limit)
+        value = truncate_label(operation.missed.value, max_value_chars)
         writers, readers = ", ".join(operation.missed.replicas), ", ".join(operation.replicas)
         nodes = f'Wrote "{value}" to {writers}; read from {readers}.'
         return f"Stale read: {key} {result}, because {cause}. {nodes}"
@@ -148,7 +148,7 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
         case "ok" if operation.increments:
             return f"The increment of {key} {via} was acknowledged."
         case "ok" if writing:
-            value = truncate_label(operation.value, limit)
+            value = truncate_label(operation.value, max_value_chars)
             text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'
             if operation.siblings > 1:
                 text += f" The key now has {counted(operation.siblings, 'sibling')}."
@@ -158,14 +158,17 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
             return f"{key} {verb} {values}. Read {via} from {replicas}."
 
 
-def describe_missed_write(read: KeyOperation, limit: int = LABEL_CHARS_MAX) -> str:
+def describe_missed_write(stale_read: KeyOperation, max_value_chars: int = LABEL_CHARS_MAX) -> str:
     """Return a sentence that compares the nodes of a stale read with those of the write it missed."""
-    assert read.missed is not None
-    value, writers = truncate_label(read.missed.value, limit), joined(read.missed.replicas)
-    return f'{writers} acknowledged "{value}", but the read used {joined(read.replicas)}.'
+    assert stale_read.missed is not None
+    value, writers = (
+        truncate_label(stale_read.missed.value, max_value_chars),
+        joined(stale_read.missed.replicas),
+    )
+    return f'{writers} acknowledged "{value}", but the read used {joined(stale_read.replicas)}.'
 
 
-def mark_label(operation: KeyOperation) -> str:
+def timeline_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
     suffix = ": stale" if operation.missed else suffix

@@ -27,25 +27,25 @@ class IdentityCache(Generic[T]):
 
     def get(self, value: object, key: Hashable, make: Callable[[], T]) -> T:
         """Return the cached result for `value` and `key`, calling `make` if there is none."""
-        return self._get_or_make((id(value), key), value, make)
+        return self._get_or_compute((id(value), key), value, make)
 
-    def of(self, values: Sequence[object], key: Hashable, make: Callable[[], T]) -> T:
+    def get_for_all(self, sources: Sequence[object], key: Hashable, compute: Callable[[], T]) -> T:
         """Like `get`, but keyed by the identities of several values."""
-        return self._get_or_make((tuple(map(id, values)), key), values, make)
+        return self._get_or_compute((tuple(map(id, sources)), key), sources, compute)
 
     def peek(self, value: object, key: Hashable) -> T | None:
         entry = self._entries.get((id(value), key))
         return entry[1] if entry is not None else None
 
-    def forget(self, value: object, key: Hashable) -> None:
-        self._entries.pop((id(value), key), None)
+    def evict(self, source: object, key: Hashable) -> None:
+        self._entries.pop((id(source), key), None)
 
-    def _get_or_make(self, cache_key: Hashable, value: object, make: Callable[[], T]) -> T:
+    def _get_or_compute(self, cache_key: Hashable, source: object, compute: Callable[[], T]) -> T:
         entry = self._entries.get(cache_key)
         if entry is not None:
             return entry[1]
-        result = make()
+        result = compute()
         if len(self._entries) >= self._entries_max:
             del self._entries[next(iter(self._entries))]
-        self._entries[cache_key] = (value, result)
+        self._entries[cache_key] = (source, result)
         return result

@@ -15,6 +15,8 @@ import struct
 from typing import Final
 from uuid import UUID
 
+from cluster.errors import ErrorText
+
 LOWEST_TOKEN: Final = -(2**63)
 HIGHEST_TOKEN: Final = 2**63 - 1
 _MASK: Final = 2**64 - 1
@@ -38,11 +40,11 @@ def cassandra_token(key: bytes) -> int:
         return token(key)
 
 
-def lacks_type_hint(key: bytes) -> bool:
+def lacks_cql_type_prefix(key: bytes) -> bool:
     return _HINT.match(key) is None
 
 
-def invalid_key_reason(key: bytes) -> str:
+def invalid_key_reason(key: bytes) -> ErrorText:
     """Return the reason why `key` is not a valid partition key, or an empty string if it is valid."""
     try:
         _serialize_key(key)
@@ -67,20 +69,24 @@ def _serialize_key(key: bytes) -> bytes:
     return values[0]
 
 
-def _serialize_typed_value(kind: str, value: bytes) -> bytes:
-    if kind not in _TYPES:
-        raise ValueError(f"the type hint ({kind}) is not supported; use one of {', '.join(_TYPES)}")
-    if kind in _TEXT_TYPES:
+def _serialize_typed_value(cql_type: str, value: bytes) -> bytes:
+    if cql_type not in _TYPES:
+        raise ValueError(
+            f"the type hint ({cql_type}) is not supported; use one of {', '.join(_TYPES)}"
+        )
+    if cql_type in _TEXT_TYPES:
         return value
     try:
-        if kind in _INTEGER_BYTES:
-            return int(value).to_bytes(_INTEGER_BYTES[kind], signed=True)
+        if cql_type in _INTEGER_BYTES:
+            return int(value).to_bytes(_INTEGER_BYTES[cql_type], signed=True)
         text = value.decode().strip()
         return (
-            bytes.fromhex(text.lower().removeprefix("0x")) if kind == "blob" else UUID(text).bytes
+            bytes.fromhex(text.lower().removeprefix("0x"))
+            if cql_type == "blob"
+            else UUID(text).bytes
         )
     except (ValueError, OverflowError):
-        raise ValueError(f"the value after ({kind}) is not valid for that type") from None
+        raise ValueError(f"the value after ({cql_type}) is not valid for that type") from None
 
 
 def token(data: bytes) -> int:

@@ -81,8 +81,8 @@ def _payload_decoder() -> msgspec.msgpack.Decoder[list[Payload]]:
     return msgspec.msgpack.Decoder(list[Payload])
 
 
-def pack(facts: Sequence[Fact], seen_times_us: Sequence[int]) -> bytes:
-    """Compress a batch of events into a chunk of bytes. `seen_times_us` has the time at which each event was
+def pack_facts(facts: Sequence[Fact], received_at_us: Sequence[int]) -> bytes:
+    """Compress a batch of events into a chunk of bytes. `received_at_us` has the time at which each event was
     collected.
     """
     sources: dict[tuple[NodeId, int], int] = {}
@@ -103,7 +103,7 @@ def pack(facts: Sequence[Fact], seen_times_us: Sequence[int]) -> bytes:
     hlc = [fact.hlc - fact.at for fact in facts]
     causes = {index: fact.causes for index, fact in enumerate(facts) if fact.causes}
     basis = {index: fact.basis for index, fact in enumerate(facts) if fact.basis != "reported"}
-    steps = list(map(sub, seen_times_us, [0, *seen_times_us]))
+    steps = list(map(sub, received_at_us, [0, *received_at_us]))
     payloads = [fact.payload for fact in facts]
     columns = (list(sources), source_indexes, seq, at, hlc, steps, causes, basis, payloads)
     return zlib.compress(_encoder.encode(columns), LEVEL)
@@ -125,12 +125,12 @@ def unpack_facts(blob: bytes) -> ChunkFacts:
     """Unpack a chunk. Invalid data always raises DamagedError."""
     try:
         columns = _columns.decode(decompress_bounded(blob, CHUNK_BYTES_MAX))
-        return _build_facts(columns)
+        return _decode_columns(columns)
     except (IndexError, ValueError, *UNDECODABLE) as error:
         raise DamagedError(f"the facts cannot be decoded ({error})") from None
 
 
-def _build_facts(columns: ChunkColumns) -> ChunkFacts:
+def _decode_columns(columns: ChunkColumns) -> ChunkFacts:
     try:
         payloads, unknown_count = _payload_decoder().decode(_encoder.encode(columns.payloads)), 0
     except msgspec.ValidationError:

@@ -20,20 +20,22 @@ from cluster.values.observed import RingLayout
 
 def build_layout(
     template: RingLayout,
-    owners_by_end: Mapping[int, Sequence[NodeId]],
+    owners_by_range_end: Mapping[int, Sequence[NodeId]],
     members: Iterable[NodeId] = (),
 ) -> RingLayout:
     """Return a copy of `template` with the given ranges, in a canonical form so that layouts can be
     compared.
 
-    `owners_by_end` maps the last position of each range to its owners. `members` can list
+    `owners_by_range_end` maps the last position of each range to its owners. `members` can list
     additional nodes that own no ranges. The order of each range's owners is preserved, so the
     caller should sort the owners if their order has no meaning.
     """
-    names = sorted({*members, *(name for owners in owners_by_end.values() for name in owners)})
+    names = sorted(
+        {*members, *(name for owners in owners_by_range_end.values() for name in owners)}
+    )
     index = {name: i for i, name in enumerate(names)}
-    ends = tuple(sorted(owners_by_end))
-    owners = tuple(tuple(index[name] for name in owners_by_end[end]) for end in ends)
+    ends = tuple(sorted(owners_by_range_end))
+    owners = tuple(tuple(index[name] for name in owners_by_range_end[end]) for end in ends)
     return replace(template, members=tuple(names), ends=ends, owners=owners)
 
 
@@ -56,13 +58,13 @@ def range_index_at(layout: RingLayout, position: int) -> int:
     return bisect_left(layout.ends, position) % len(layout.ends)
 
 
-def owners_of(layout: RingLayout, index: int) -> tuple[NodeId, ...]:
+def owners_of(layout: RingLayout, range_index: int) -> tuple[NodeId, ...]:
     """Return the owners of the range with the given index."""
-    return tuple(layout.members[owner] for owner in layout.owners[index])
+    return tuple(layout.members[owner] for owner in layout.owners[range_index])
 
 
 @lru_cache(maxsize=64)
-def _positions_by_member(layout: RingLayout) -> list[int]:
+def _owned_length_per_member(layout: RingLayout) -> list[int]:
     positions = [0] * len(layout.members)
     for owners, length in zip(layout.owners, range_lengths(layout), strict=True):
         for owner in set(owners):
@@ -75,7 +77,7 @@ def ownership_fractions(layout: RingLayout) -> dict[NodeId, float]:
 
     The fractions add up to the number of replicas.
     """
-    positions = zip(layout.members, _positions_by_member(layout), strict=True)
+    positions = zip(layout.members, _owned_length_per_member(layout), strict=True)
     return {name: length / ring_size(layout) for name, length in positions}
 
 
@@ -85,15 +87,17 @@ def range_counts_by_node(layout: RingLayout) -> dict[NodeId, int]:
     return {name: counts[index] for index, name in enumerate(layout.members)}
 
 
-def below(layout: RingLayout, down: Collection[NodeId], min_live_owners: int) -> tuple[int, float]:
+def degraded_count_and_share(
+    layout: RingLayout, down: Collection[NodeId], min_live_owners: int
+) -> tuple[int, float]:
     """Return the number of ranges with fewer than `min_live_owners` live owners, and their fraction of the
     ring. Owners that aren't in `down` are live.
     """
-    return ranges_below(layout, frozenset(down), min_live_owners)[:2]
+    return degraded_count_share_and_owners(layout, frozenset(down), min_live_owners)[:2]
 
 
 @lru_cache(maxsize=256)
-def ranges_below(
+def degraded_count_share_and_owners(
     layout: RingLayout, down: frozenset[NodeId], min_live_owners: int
 ) -> tuple[int, float, frozenset[NodeId]]:
     """Return the result of `below`, followed by all owners of those ranges."""
@@ -106,7 +110,7 @@ def ranges_below(
     return len(affected), fraction, frozenset(layout.members[owner] for owner in owners)
 
 
-def differing_fraction(first: RingLayout, second: RingLayout) -> float:
+def fraction_with_different_owners(first: RingLayout, second: RingLayout) -> float:
     """Return the fraction of the ring for which two layouts name different owners."""
     if not first.ends or not second.ends:
         return float(first.ends != second.ends)
@@ -121,10 +125,12 @@ def differing_fraction(first: RingLayout, second: RingLayout) -> float:
 
 
 @lru_cache(maxsize=64)
-def sample_range_indexes(layout: RingLayout, count: int) -> tuple[int, ...]:
-    """Divide the ring into `count` equal parts, and return the index of the range at each part's
+def sample_range_indexes(layout: RingLayout, sample_count: int) -> tuple[int, ...]:
+    """Divide the ring into `sample_count` equal parts, and return the index of the range at each part's
     midpoint.
     """
     size = ring_size(layout)
-    middles = (layout.lowest + size * (2 * part + 1) // (2 * count) for part in range(count))
+    middles = (
+        layout.lowest + size * (2 * part + 1) // (2 * sample_count) for part in range(sample_count)
+    )
     return tuple(range_index_at(layout, middle) for middle in middles) if layout.ends else ()

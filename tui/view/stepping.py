@@ -20,7 +20,7 @@ class Steppable(Protocol):
         """The state of step mode, or None if it is off."""
         ...
 
-    async def step(self, command: StepCommand) -> str:
+    async def step_and_describe(self, command: StepCommand) -> str:
         """Apply a command and return its explanation. Raises LabError if it is rejected."""
         ...
 
@@ -32,10 +32,12 @@ class StepView(Struct, frozen=True):
     shows_background: bool = False
 
     @property
-    def choices(self) -> tuple[StepMessage | StepTimer, ...]:
+    def pending_items(self) -> tuple[StepMessage | StepTimer, ...]:
         return (*self.state.messages, *self.state.timers)
 
     @property
-    def choice(self) -> StepMessage | StepTimer | None:
+    def selected_item(self) -> StepMessage | StepTimer | None:
         """The selected message or timer, or None if there is nothing to choose."""
-        return self.choices[self.selected] if self.selected < len(self.choices) else None
+        return (
+            self.pending_items[self.selected] if self.selected < len(self.pending_items) else None
+        )

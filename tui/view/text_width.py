@@ -75,7 +75,7 @@ def pad_to_width(text: str, width: int) -> str:
     return text + " " * (width - text_width(text))
 
 
-def clip_end(text: str, width: int) -> str:
+def fitting_suffix(text: str, width: int) -> str:
     """Return the longest suffix of the text that fits in `width` cells."""
     cells = to_cells(text)
     start = max(0, len(cells) - width)
@@ -87,7 +87,7 @@ def center(text: str, width: int) -> str:
     return text.center(width + len(text) - text_width(text))
 
 
-def blank_split_wide_cells(cells: list[str]) -> list[str]:
+def erase_partial_wide_chars(cells: list[str]) -> list[str]:
     """Replace each cut-off wide character with a space, and return the cells. A wide character
     takes two terminal cells, and is cut off if one of them is missing.
     """

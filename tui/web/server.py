@@ -41,7 +41,7 @@ from tui.web.options import (
     SiteOptions,
     ViewerOptions,
 )
-from tui.web.site import CSP_SELF, Site, ViewerConnection, run, secure_response
+from tui.web.site import CSP_SELF, Site, ViewerConnection, run_site, secure_response
 
 VIEWERS_MAX: Final = 8
 """Maximum number of concurrent viewers. Each viewer runs in a process of about 47 MB."""
@@ -104,7 +104,7 @@ class ViewerProcess(AppService):
         self._process, self._stdin = process, process.stdin
         return process
 
-    async def end(self) -> None:
+    async def stop_or_kill(self) -> None:
         """Ask the viewer process to exit, and terminate it if it doesn't."""
         with suppress(Exception):
             async with asyncio.timeout(ENDS_WITHIN_S):
@@ -124,24 +124,24 @@ class DashboardSite(Site):
     viewers_max = VIEWERS_MAX
     no_page = "only this server's web page can open a terminal\n"
 
-    def __init__(self, options: SiteOptions, handover: socket.socket) -> None:
+    def __init__(self, options: SiteOptions, parent_socket: socket.socket) -> None:
         super().__init__(options.host, options.token)
         self._options = options
-        self._handover = handover
+        self._handover = parent_socket
         self._viewers: set[ViewerProcess] = set()
         self._downloads = DownloadManager()
 
-    async def end(self, reason: str = "") -> None:
+    async def disconnect_viewers(self, reason: str = "") -> None:
         del reason
-        await asyncio.gather(*(viewer.end() for viewer in [*self._viewers]))
+        await asyncio.gather(*(viewer.stop_or_kill() for viewer in [*self._viewers]))
 
-    def app(self) -> web.Application:
-        app = super().app()
-        app.router.add_get("/ws/{token}", self.socket)
+    def build_app(self) -> web.Application:
+        app = super().build_app()
+        app.router.add_get("/ws/{token}", self.serve_websocket)
         app.router.add_static("/static", STATIC)
         return app
 
-    def given_token(self, request: web.Request) -> str:
+    def request_token(self, request: web.Request) -> str:
         """Return the request's token.
 
         A WebSocket request has the token in its path, because Textual's script appends its own
@@ -149,13 +149,13 @@ class DashboardSite(Site):
         """
         if request.path.startswith("/ws"):
             return request.match_info.get("token", "")
-        return super().given_token(request)
+        return super().request_token(request)
 
-    def room_for(self, *, can_inject_faults: bool) -> bool:
+    def can_accept_viewer(self, *, can_inject_faults: bool) -> bool:
         return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if can_inject_faults else 0)
 
-    async def page(self, request: web.Request) -> web.Response:
-        has_token = self.admit(request)
+    async def serve_page(self, request: web.Request) -> web.Response:
+        has_token = self.verify_token(request)
         path = f"/ws/{self.token}" if has_token else "/ws"
         size = request.query.get("fontsize", "")
         text = self._files["page.html"].format(
@@ -165,9 +165,9 @@ class DashboardSite(Site):
             keys=_button_row_html(_SCREEN_BUTTONS)
             + _button_row_html((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if has_token else _VIEW_BUTTONS),
         )
-        return secure_response(request, text, "text/html", styles=STYLES)
+        return secure_response(request, text, "text/html", csp_style_sources=STYLES)
 
-    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
+    async def serve_viewer(self, page: ViewerConnection, request: web.Request) -> None:
         """Start a viewer process, and relay browser input to it and its output to the browser."""
         websocket = page.line
 
@@ -183,20 +183,20 @@ class DashboardSite(Site):
         )
         self._viewers.add(viewer)
         try:
-            self._connect(viewer, can_inject_faults=page.acts)
+            self._attach_data_source(viewer, can_inject_faults=page.acts)
             await viewer.start(
-                *_parse_size(request.query.get("width"), request.query.get("height"))
+                *_parse_terminal_size(request.query.get("width"), request.query.get("height"))
             )
             async for message in websocket:
                 if message.type is not WSMsgType.TEXT:
                     break
-                if not await _handle_message(viewer, websocket, message.data):
+                if not await _try_handle_message(viewer, websocket, message.data):
                     break
         finally:
-            await viewer.end()
+            await viewer.stop_or_kill()
             self._viewers.discard(viewer)
 
-    def _connect(self, viewer: ViewerProcess, *, can_inject_faults: bool) -> None:
+    def _attach_data_source(self, viewer: ViewerProcess, *, can_inject_faults: bool) -> None:
         """Configure a viewer's data source: either the recording's path or a socket to the
         dashboard.
         """
@@ -219,16 +219,16 @@ class DashboardSite(Site):
         )
 
 
-def _button_row_html(keys: Iterable[tuple[str, str]]) -> str:
+def _button_row_html(labels_and_inputs: Iterable[tuple[str, str]]) -> str:
     """Return the HTML for a row of touch buttons."""
     row = (
         f'<button type="button" data-keys="{escape(json.dumps(terminal_input)) if terminal_input else ""}">{label}</button>'
-        for label, terminal_input in keys
+        for label, terminal_input in labels_and_inputs
     )
     return f"<div>{''.join(row)}</div>"
 
 
-def _parse_size(width: object, height: object) -> tuple[int, int]:
+def _parse_terminal_size(width: object, height: object) -> tuple[int, int]:
     """Parse a terminal size from the browser, and clamp it to the supported range."""
     sizes: list[int] = []
     for requested, (minimum, maximum), default in zip(
@@ -240,7 +240,7 @@ def _parse_size(width: object, height: object) -> tuple[int, int]:
     return sizes[0], sizes[1]
 
 
-async def _handle_message(
+async def _try_handle_message(
     viewer: ViewerProcess, websocket: web.WebSocketResponse, text: str
 ) -> bool:
     """Handle a browser message, such as a key press, resize or ping. Return False if it is invalid."""
@@ -249,7 +249,7 @@ async def _handle_message(
             case ["stdin", str(keys)]:
                 await viewer.send_bytes(keys.encode())
             case ["resize", {"width": int(width), "height": int(height)}]:
-                await viewer.set_terminal_size(*_parse_size(width, height))
+                await viewer.set_terminal_size(*_parse_terminal_size(width, height))
             case ["ping", data]:
                 await websocket.send_json(["pong", data])
             case ["focus", *_]:
@@ -264,4 +264,4 @@ async def _handle_message(
 
 
 if __name__ == "__main__":
-    raise SystemExit(asyncio.run(run(DashboardSite)))
+    raise SystemExit(asyncio.run(run_site(DashboardSite)))

@@ -33,6 +33,7 @@ import msgspec
 from aiohttp import WSCloseCode, web
 from aiohttp.typedefs import Middleware
 
+from cluster.errors import ExitStatus
 from cluster.runtime.system import raise_open_file_limit
 from tui.web.options import LOOPBACK, SiteOptions
 
@@ -51,7 +52,7 @@ PAGE_MESSAGE_BYTES_MAX: Final = 256
 """Maximum size of a message from a read-only page, in bytes."""
 
 
-class Picture(Protocol):
+class VersionedContent(Protocol):
     """Versioned content that a site pushes to its viewers."""
 
     version: int
@@ -71,7 +72,7 @@ class LatestText:
         self.version = 0
         self._text = ""
 
-    def put(self, text: str) -> None:
+    def set_text(self, text: str) -> None:
         self.version += 1
         self._text = text
 
@@ -117,32 +118,32 @@ class Site:
     no_page: ClassVar[str] = "only this server's web page can open this connection\n"
     full: ClassVar[str] = "the limit of {} viewers has been reached\n"
 
-    def __init__(self, host: str, token: str, picture: Picture | None = None) -> None:
+    def __init__(self, host: str, token: str, content: VersionedContent | None = None) -> None:
         self.host = host
         self.token = token
-        self.picture: Picture = picture or LatestText()
+        self.picture: VersionedContent = content or LatestText()
         self.pages: set[ViewerConnection] = set()
         self._files = {name: (files(self.folder) / name).read_text("utf-8") for name in self.names}
 
-    def app(self) -> web.Application:
+    def build_app(self) -> web.Application:
         app = web.Application(middlewares=[origin_guard(self.host)])
-        app.router.add_get(self.path, self.page)
-        app.router.add_get("/ws", self.socket)
+        app.router.add_get(self.path, self.serve_page)
+        app.router.add_get("/ws", self.serve_websocket)
         for name in self.names[1:]:
             app.router.add_get(f"/{name}", self._serve_file)
         return app
 
     # --- access control ----------------------------------------------------------------------------
 
-    def given_token(self, request: web.Request) -> str:
+    def request_token(self, request: web.Request) -> str:
         return request.query.get("token", "")
 
-    def admit(self, request: web.Request) -> bool:
+    def verify_token(self, request: web.Request) -> bool:
         """Return whether the request has a valid token.
 
         Raises HTTPForbidden if the token is wrong, or if it is required and missing.
         """
-        token = self.given_token(request)
+        token = self.request_token(request)
         if not token and not self.owner_only:
             return False
         expected = self.token.encode()
@@ -150,15 +151,15 @@ class Site:
             raise web.HTTPForbidden(text=self.wrong_token)
         return True
 
-    def room_for(self, *, can_inject_faults: bool) -> bool:
+    def can_accept_viewer(self, *, can_inject_faults: bool) -> bool:
         """Return whether the server can accept another viewer."""
         del can_inject_faults
         return len(self.pages) < self.viewers_max
 
     # --- request handlers --------------------------------------------------------------------------
 
-    async def page(self, request: web.Request) -> web.Response:
-        self.admit(request)
+    async def serve_page(self, request: web.Request) -> web.Response:
+        self.verify_token(request)
         return self._file_response(self.names[0], request)
 
     async def _serve_file(self, request: web.Request) -> web.Response:
@@ -167,11 +168,11 @@ class Site:
     def _file_response(self, name: str, request: web.Request) -> web.Response:
         return secure_response(request, self._files[name], MEDIA_TYPES[name.rpartition(".")[2]])
 
-    async def socket(self, request: web.Request) -> web.StreamResponse:
-        has_token = self.admit(request)
+    async def serve_websocket(self, request: web.Request) -> web.StreamResponse:
+        has_token = self.verify_token(request)
         if self.page_only and request.headers.get("Origin") is None:
             raise web.HTTPForbidden(text=self.no_page)
-        if not self.room_for(can_inject_faults=has_token):
+        if not self.can_accept_viewer(can_inject_faults=has_token):
             raise web.HTTPServiceUnavailable(text=self.full.format(self.viewers_max))
         websocket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_S, max_msg_size=self.message_bytes_max, compress=self.compress
@@ -180,32 +181,32 @@ class Site:
         self.pages.add(page)
         try:
             await websocket.prepare(request)
-            await self.attend(page, request)
+            await self.serve_viewer(page, request)
         except ConnectionError:
             pass  # The viewer has disconnected.
         finally:
             self.pages.discard(page)
-            self.left()
+            self.on_viewer_left()
         return websocket
 
-    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
+    async def serve_viewer(self, page: ViewerConnection, request: web.Request) -> None:
         """Send updates to a viewer and handle its messages until it disconnects."""
         del request
         sender = asyncio.create_task(self._send_updates(page), name="page")
         try:
-            await self.receive(page)
+            await self.receive_until_closed(page)
         finally:
             sender.cancel()
             await asyncio.wait([sender])
 
-    async def receive(self, page: ViewerConnection) -> None:
+    async def receive_until_closed(self, page: ViewerConnection) -> None:
         """Wait until the viewer disconnects. By default, any message from the viewer closes the
         connection.
         """
         await page.line.receive()
         await page.line.close()
 
-    def left(self) -> None:
+    def on_viewer_left(self) -> None:
         """Handle a viewer's disconnection. The default implementation does nothing."""
 
     # --- content updates ---------------------------------------------------------------------------
@@ -227,7 +228,7 @@ class Site:
         except ConnectionError:
             pass  # The task that receives from this viewer handles the disconnection.
 
-    async def end(self, reason: str = "") -> None:
+    async def disconnect_viewers(self, reason: str = "") -> None:
         """Close all viewer connections, with `reason` as the close reason."""
         for page in list(self.pages):
             with suppress(TimeoutError, ConnectionError):
@@ -237,15 +238,15 @@ class Site:
                     )
 
 
-def is_trusted_host(host_header: str, host: str) -> bool:
+def is_trusted_host(host_header: str, bind_host: str) -> bool:
     """Return whether a Host header can only refer to this machine.
 
     Other names are rejected, because anyone can point a DNS name at this machine's address.
     """
     name = host_header.rsplit(":", 1)[0] if not host_header.endswith("]") else host_header
-    if host in LOOPBACK:
+    if bind_host in LOOPBACK:
         return name in LOOPBACK
-    if name.lower() in (host.lower(), "localhost", socket.gethostname().lower()):
+    if name.lower() in (bind_host.lower(), "localhost", socket.gethostname().lower()):
         return True
     try:
         ip_address(name.strip("[]"))
@@ -254,7 +255,7 @@ def is_trusted_host(host_header: str, host: str) -> bool:
     return True
 
 
-def is_other_origin(origin: str | None, host_header: str) -> bool:
+def is_cross_origin(origin: str | None, host_header: str) -> bool:
     """Return whether a request is cross-origin. A request without an Origin header is not."""
     return origin is not None and origin not in (f"http://{host_header}", f"https://{host_header}")
 
@@ -271,7 +272,7 @@ def origin_guard(host: str) -> Middleware:
             raise web.HTTPForbidden(
                 text="unknown host name. Use this server's IP address in the URL.\n"
             )
-        if is_other_origin(request.headers.get("Origin"), request.host):
+        if is_cross_origin(request.headers.get("Origin"), request.host):
             raise web.HTTPForbidden(text="cross-origin requests are not allowed\n")
         return await handler(request)
 
@@ -279,20 +280,20 @@ def origin_guard(host: str) -> Middleware:
 
 
 def secure_response(
-    request: web.Request, text: str, content_type: str, *, styles: str = CSP_SELF
+    request: web.Request, text: str, content_type: str, *, csp_style_sources: str = CSP_SELF
 ) -> web.Response:
-    """Return a response with security headers. `styles` lists the allowed sources of style sheets."""
+    """Return a response with security headers. `csp_style_sources` lists the allowed sources of style sheets."""
     headers = {
         "X-Frame-Options": "DENY",
         "Cache-Control": "no-store",
         "Referrer-Policy": "no-referrer",
         "X-Content-Type-Options": "nosniff",
-        "Content-Security-Policy": POLICY.format(host=request.host, styles=styles),
+        "Content-Security-Policy": POLICY.format(host=request.host, styles=csp_style_sources),
     }
     return web.Response(text=text, content_type=content_type, headers=headers)
 
 
-async def run(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> int:
+async def run_site(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> ExitStatus:
     """Run a site in this process until standard input closes, and return the exit status."""
     raise_open_file_limit()
     reader = asyncio.StreamReader()
@@ -300,7 +301,7 @@ async def run(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> int
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin.buffer)
     options = msgspec.json.decode(await reader.readline(), type=SiteOptions)
     site = site_factory(options, socket.socket(fileno=int(sys.argv[1])))
-    runner = web.AppRunner(site.app(), access_log=None)
+    runner = web.AppRunner(site.build_app(), access_log=None)
     await runner.setup()
     try:
         listener = web.TCPSite(runner, options.host.strip("[]"), options.port)
@@ -318,6 +319,6 @@ async def run(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> int
     # the server.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     await reader.read()
-    await site.end()
+    await site.disconnect_viewers()
     await runner.cleanup()
     return 0

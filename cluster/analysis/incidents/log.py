@@ -15,8 +15,8 @@ A member that no other node accuses hasn't failed, and gets no incident.
 
 To use a new kind of fact in incidents:
 
-1. In `member_views`, add it to `FromNode` or `ObservedPayload`, and apply it to the
-   `ObservedCluster` in `observe`.
+1. In `member_views`, add it to `NodeFactPayload` or `ObservedPayload`, and apply it to the
+   `ObservedCluster` in `apply_fact_to_cluster`.
 
 2. In `scope_of`, specify which incidents it can affect. By default, a fact affects all incidents,
    which is correct but slow for frequent facts.
@@ -40,14 +40,15 @@ from cluster.analysis.incidents.member_views import (
     ObservedNode,
     ObservedPayload,
     Opinion,
-    observe,
+    apply_fact_to_cluster,
 )
-from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone, Sides
-from cluster.analysis.incidents.sides import sides_by_faults, sides_by_opinions
-from cluster.analysis.incidents.split_stages import with_conflict
+from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone, SplitSides
+from cluster.analysis.incidents.sides import sides_from_faults, sides_from_member_views
+from cluster.analysis.incidents.split_stages import with_merge_conflict
 from cluster.analysis.incidents.stages import advance_stages
-from cluster.analysis.incidents.stranded import with_stranded
+from cluster.analysis.incidents.stranded import with_unavailable_partitions
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate, clear_wait_reason
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FaultHealed,
@@ -94,7 +95,7 @@ class MembersWithOpenIncident(NamedTuple):
     """Members whose incident is confirmed."""
 
 
-def open_subjects(incidents: Sequence[Incident]) -> MembersWithOpenIncident:
+def members_with_open_incident(incidents: Sequence[Incident]) -> MembersWithOpenIncident:
     open_ = [incident for incident in incidents if not incident.ended]
     failed = frozenset([name for incident in open_ for name in incident.subjects])
     certain = frozenset([name for i in open_ if i.confirmed for name in i.subjects])
@@ -128,15 +129,15 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     """
     payload = fact.payload
     if isinstance(payload, SiblingsKept | NameWon):
-        return replace(log, incidents=tuple(with_conflict(i, payload) for i in log.incidents))
+        return replace(log, incidents=tuple(with_merge_conflict(i, payload) for i in log.incidents))
     if type(payload) not in OBSERVED_KINDS:
         return log
-    cluster = observe(log.lives, fact, cast("ObservedPayload", payload))
+    cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
     incidents = log.incidents
     if type(payload) in _OPENING:
         incidents = _open_new_incidents(incidents, cluster, fact)
     elif isinstance(payload, RingChanged):
-        incidents = with_stranded(incidents, log.lives, fact.node, payload.ring)
+        incidents = with_unavailable_partitions(incidents, log.lives, fact.node, payload.ring)
     open_ = [incident for incident in incidents if not incident.ended]
     if not open_:
         return IncidentLog(incidents[-INCIDENTS_MAX:], cluster, log.looked)
@@ -145,13 +146,13 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         and fact.at < log.looked + REEVALUATE_INTERVAL_US
         and not _node_state_changed(log.lives.node(fact.node), cluster.node(fact.node))
     )
-    scope, changed = scope_of(log.lives, cluster, fact), log.restless
+    scope, changed = affected_incidents(log.lives, cluster, fact), log.restless
     due = [i for i in open_ if i.subject in changed or scope.includes(i)]
     if incidents is not log.incidents:
         known = set(map(id, log.incidents))
         due += [i for i in open_ if id(i) not in known]
     checked_at = log.looked if is_routine_report else fact.at
-    if not due and open_subjects(incidents) == log.weights:
+    if not due and members_with_open_incident(incidents) == log.weights:
         return IncidentLog(
             incidents[-INCIDENTS_MAX:], cluster, checked_at, frozenset(), log.weights
         )
@@ -160,7 +161,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         i
         if i.ended
         or i.subject not in names
-        or (is_routine_report and not _depends_on_every_report(i))
+        or (is_routine_report and not _needs_every_status_report(i))
         else advance_stages(i, cluster, fact)
         for i in incidents
     )
@@ -171,7 +172,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         return IncidentLog(
             updated[-INCIDENTS_MAX:], cluster, checked_at, frozenset(changed | names), log.weights
         )
-    subjects = open_subjects(updated)
+    subjects = members_with_open_incident(updated)
     check_all = subjects != log.weights
     remaining = tuple(
         i
@@ -206,7 +207,7 @@ def _node_state_changed(before: ObservedNode, after: ObservedNode) -> bool:
     )
 
 
-def _depends_on_every_report(incident: Incident) -> bool:
+def _needs_every_status_report(incident: Incident) -> bool:
     """Return whether the incident must be updated every time that a node sends its periodic status
     report. This is necessary while one of the incident's stages is waiting for new reports.
     """
@@ -218,21 +219,21 @@ def _open_new_incidents(
 ) -> tuple[Incident, ...]:
     incidents = _reopen_for_rejoined_members(incidents, cluster)
     payload = fact.payload
-    if sides := _reported_sides(incidents, cluster, fact):
-        incidents = _open_split(incidents, cluster, fact, sides)
+    if sides := _detect_split_sides(incidents, cluster, fact):
+        incidents = _open_split_incident(incidents, cluster, fact, sides)
     match payload:
         case FaultInjected(kind="kill" | "pause" | "isolate") if not sides:
-            return _open_for_fault(incidents, cluster, fact, payload.subject, payload.kind)
+            return _open_fault_incident(incidents, cluster, fact, payload.subject, payload.kind)
         case ProcessObserved(state="gone" | "paused"):
-            return _open_for_fault(incidents, cluster, fact, payload.subject, "")
+            return _open_fault_incident(incidents, cluster, fact, payload.subject, "")
         case SuspicionRaised():
-            return _open_for_failure_report(incidents, cluster, fact, payload.subject)
+            return _open_suspicion_incident(incidents, cluster, fact, payload.subject)
         case MemberChanged(claim=claim) if claim.name != fact.node and payload.via != "boot":
-            return _open_for_failure_report(incidents, cluster, fact, claim.name)
+            return _open_suspicion_incident(incidents, cluster, fact, claim.name)
         case SnapshotTaken():
             for claim in (member.claim for member in payload.members):
                 if claim.state in (MemberState.SUSPECT, MemberState.DEAD):
-                    incidents = _open_for_failure_report(incidents, cluster, fact, claim.name)
+                    incidents = _open_suspicion_incident(incidents, cluster, fact, claim.name)
             return incidents
         case _:
             return incidents
@@ -242,30 +243,32 @@ def _latest_split(incidents: tuple[Incident, ...]) -> Incident | None:
     return next((incident for incident in reversed(incidents) if incident.sides), None)
 
 
-def _reported_sides(incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact) -> Sides:
+def _detect_split_sides(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
+) -> SplitSides:
     """Return the sides of the network, if this fact shows that it is split or has other sides now."""
     split = _latest_split(incidents)
     back = split.stage("back") if split is not None else None
     is_split = back is not None and not back.began
     match fact.payload:
         case FaultInjected(kind="partition"):
-            return sides_by_faults(cluster)
+            return sides_from_faults(cluster)
         case FaultInjected(kind="isolate", subject=name) if cluster.node(name).external:
-            return sides_by_faults(cluster)  # The opinions of such nodes never open a split.
+            return sides_from_faults(cluster)  # The opinions of such nodes never open a split.
         case FaultInjected(kind="isolate") | FaultHealed() | NodeStarted() if is_split:
-            return sides_by_faults(cluster)
+            return sides_from_faults(cluster)
         case MemberChanged(claim=claim) if claim.state is not MemberState.DEAD:
             return ()
         case MemberChanged() | SnapshotTaken():
             # Just after a heal, gossip still spreads the old accusations.
             since = back.began + UNNOTICED_US if back is not None and back.began else 0
-            return sides_by_opinions(cluster, fact.node, since)
+            return sides_from_member_views(cluster, fact.node, since)
         case _:
             return ()
 
 
-def _open_split(
-    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, sides: Sides
+def _open_split_incident(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, sides: SplitSides
 ) -> tuple[Incident, ...]:
     """Open a split, or give the current one new sides. The split absorbs the incidents of running
     nodes that haven't begun to recover, and interrupts a recovery from an earlier network fault.
@@ -295,12 +298,12 @@ def _open_split(
     return (*kept, replace(split, subject=subject, epoch=cluster.node(subject).epoch, sides=sides))
 
 
-def _open_for_fault(
+def _open_fault_incident(
     incidents: tuple[Incident, ...],
     cluster: ObservedCluster,
     fact: Fact,
     subject: NodeId,
-    fault: str,
+    fault_kind: str,
 ) -> tuple[Incident, ...]:
     node = cluster.node(subject)
     for index, incident in enumerate(incidents):
@@ -310,22 +313,24 @@ def _open_for_fault(
             and incident.epoch >= node.epoch
             and not incident.stage("back").began  # Otherwise, this is a second failure.
         ):
-            if not fault or incident.fault == fault:
+            if not fault_kind or incident.fault == fault_kind:
                 return incidents
             began = min(incident.began, fact.at)
-            updated = replace(incident, fault=fault, began=began, confirmed=True)
+            updated = replace(incident, fault=fault_kind, began=began, confirmed=True)
             return (*incidents[:index], updated, *incidents[index + 1 :])
     announced_leave = any(
         opinion.state is MemberState.LEFT for opinion in cluster.opinions_about(subject).values()
     )
-    if not node.epoch or node.departed or (announced_leave and not fault):
+    if not node.epoch or node.departed or (announced_leave and not fault_kind):
         return incidents
     # For a polled node, the failure began after its last response.
-    began = node.answered_at if not fault and not node.reachable and node.answered_at else fact.at
-    return _add_incident(incidents, cluster, fact, subject, node.epoch, began, fault)
+    began = (
+        node.answered_at if not fault_kind and not node.reachable and node.answered_at else fact.at
+    )
+    return _add_incident(incidents, cluster, fact, subject, node.epoch, began, fault_kind)
 
 
-def _open_for_failure_report(
+def _open_suspicion_incident(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, subject: NodeId
 ) -> tuple[Incident, ...]:
     opinion = cluster.node(fact.node).opinions.get(subject)
@@ -343,7 +348,9 @@ def _open_for_failure_report(
     views = cluster.opinions_about(subject)
     existing = next((i for i in incidents if i.is_failure_of(subject) and not i.ended), None)
     has_returned = existing is not None and _member_returned_at(existing)
-    if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
+    if existing is not None and not (
+        has_returned and _has_failed_again(existing, fact, opinion, views)
+    ):
         return incidents
     cause = cluster.fault_on(subject)
     began = cluster.last_heard_at(subject, fact.node, opinion.since)
@@ -356,7 +363,7 @@ def _open_for_failure_report(
     return _add_incident(incidents, cluster, fact, subject, opinion.epoch, began, fault)
 
 
-def _member_returned_at(incident: Incident) -> int:
+def _member_returned_at(incident: Incident) -> TimeUs:
     """Return the time at which all nodes saw the failed member as alive again.
 
     If some nodes haven't seen it yet, return the time at which the member came back. Return 0 if
@@ -366,7 +373,7 @@ def _member_returned_at(incident: Incident) -> int:
     return back.ended or back.began
 
 
-def _fails_again(
+def _has_failed_again(
     incident: Incident, fact: Fact, opinion: Opinion, opinions: Mapping[NodeId, Opinion]
 ) -> bool:
     """Return whether a node's report shows that a recovered member has failed again.
@@ -388,17 +395,19 @@ def _add_incident(
     fact: Fact,
     subject: NodeId,
     epoch: int,
-    began_at: int,
-    fault: str,
+    began_at: TimeUs,
+    fault_kind: str,
 ) -> tuple[Incident, ...]:
     """Open an incident for a member, and close that member's previous incident if it is still open.
 
     Do nothing if the failure is reported only by nodes that have failed themselves.
     """
     stages = tuple(IncidentStage(name) for name in STAGES)
-    incident = Incident(subject, epoch, began_at, fault, stages, confirmed=fault in INJECTED)
+    incident = Incident(
+        subject, epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
+    )
     if _is_suspected_only_by_failed_nodes(
-        incident, incidents, open_subjects(incidents), cluster.opinions_about(subject)
+        incident, incidents, members_with_open_incident(incidents), cluster.opinions_about(subject)
     ):
         return incidents
     closed = tuple(
@@ -506,7 +515,7 @@ def _is_suspected_only_by_failed_nodes(
     return trusting > len(accusing) and accusing.keys() <= subjects.failed
 
 
-def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool:
+def _was_failing(name: NodeId, at: TimeUs, incidents: tuple[Incident, ...]) -> bool:
     """Return whether the node `name` had a confirmed failure at the time `at`.
 
     A failing node can wrongly suspect other members, and those suspicions spread after it returns.
@@ -562,7 +571,9 @@ class AffectedIncidents(NamedTuple):
 EVERY_INCIDENT: Final = AffectedIncidents(all=True)
 
 
-def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> AffectedIncidents:
+def affected_incidents(
+    before: ObservedCluster, after: ObservedCluster, fact: Fact
+) -> AffectedIncidents:
     """Return the set of incidents that an event (fact) can affect. `before` and `after` are the
     cluster states before and after the event.
     """

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, get_args
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from cluster.config import ArchitectureName
+from cluster.config import ArchitectureName, TimeUs
 from cluster.facts import (
     Fact,
     FactId,
@@ -50,7 +50,7 @@ MISSES_MAX: Final = 4
 than the number of probes that lead to one suspicion.
 """
 
-FromNode = (
+NodeFactPayload = (
     NodeStarted
     | NodeStopped
     | SnapshotTaken
@@ -64,7 +64,7 @@ FromNode = (
     | HintStored
     | HintsDelivered
 )
-ObservedPayload = FromNode | FaultInjected | FaultHealed | ProcessObserved | WindowClosed
+ObservedPayload = NodeFactPayload | FaultInjected | FaultHealed | ProcessObserved | WindowClosed
 """The payload types that incident tracking uses. All other facts are ignored."""
 OBSERVED_KINDS: Final = frozenset(get_args(ObservedPayload))
 
@@ -198,7 +198,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         """
         return OpinionIndex(self.nodes, self.live_nodes)
 
-    def _move_index_to(self, after: ObservedCluster) -> ObservedCluster:
+    def _move_cache_to(self, after: ObservedCluster) -> ObservedCluster:
         """Transfer the cached index of the nodes' opinions from this cluster state to the next
         state, `after`. Return `after`. The caller must then update the index.
         """
@@ -248,7 +248,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         partition_faults = [f for f in related if f.kind == "partition"]
         return max(own_faults or partition_faults or related, key=lambda f: f.at, default=None)
 
-    def last_heard_at(self, subject: NodeId, observer: NodeId, before: int) -> int:
+    def last_heard_at(self, subject: NodeId, observer: NodeId, before: TimeUs) -> TimeUs:
         """Return the last time at which the node `subject` was known to be responding. The evidence
         comes from the node `observer` or from the poller.
 
@@ -260,11 +260,11 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return min(last_seen, before) if last_seen else before
 
     def with_node(
-        self, name: NodeId, node: ObservedNode, subject: NodeId | None = None
+        self, name: NodeId, node: ObservedNode, changed_peer: NodeId | None = None
     ) -> ObservedCluster:
         """Return a copy of the cluster state in which one node is replaced.
 
-        If the node changed its opinion of only one member, `subject` names that member. If it is
+        If the node changed its opinion of only one member, `changed_peer` names that member. If it is
         None, any opinion may have changed.
         """
         living, oldest = self.live_nodes, self.oldest
@@ -280,12 +280,12 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         if is_live != (name in living):
             living = living | {name} if is_live else living - {name}
         after = ObservedCluster(self.at, {**self.nodes, name: node}, self.faults, living, oldest)
-        if "by_subject" in vars(self._move_index_to(after)):
+        if "by_subject" in vars(self._move_cache_to(after)):
             old = self.nodes.get(name) if name in self.live_nodes else None
-            after.by_subject.put(name, old, node, subject, is_live=is_live)
+            after.by_subject.update_node(name, old, node, changed_peer, is_live=is_live)
         return after
 
-    def with_time(self, at: int) -> ObservedCluster:
+    def with_time(self, at: TimeUs) -> ObservedCluster:
         """Return a copy of the cluster state with its clock advanced to `at`. A node that hasn't
         reported within `RECENT_US` no longer counts as live.
         """
@@ -295,20 +295,22 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             oldest = min((since for since in last_fact_at.values() if since >= recent), default=at)
             silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
-        after = self._move_index_to(ObservedCluster(at, self.nodes, self.faults, living, oldest))
+        after = self._move_cache_to(ObservedCluster(at, self.nodes, self.faults, living, oldest))
         if "by_subject" in vars(after) and living is not self.live_nodes:
             for name in self.live_nodes - living:
                 node = self.nodes[name]
-                after.by_subject.put(name, node, node, is_live=False)
+                after.by_subject.update_node(name, node, node, is_live=False)
         return after
 
     def with_faults(self, faults: tuple[ActiveFault, ...]) -> ObservedCluster:
-        return self._move_index_to(
+        return self._move_cache_to(
             ObservedCluster(self.at, self.nodes, faults, self.live_nodes, self.oldest)
         )
 
 
-def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> ObservedCluster:
+def apply_fact_to_cluster(
+    cluster: ObservedCluster, fact: Fact, payload: ObservedPayload
+) -> ObservedCluster:
     """Apply one event (fact) to the cluster state, and return the new state. An event from an
     earlier boot of its node is ignored.
     """
@@ -328,7 +330,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
             active = (fault for fault in cluster.faults if not ends_fault(fault, payload))
             return cluster.with_faults(tuple(f for f in active if not _is_cut_ended_by(f, payload)))
         case _:
-            return _apply_node_fact(_place_new_node(cluster, fact), fact, payload)
+            return _apply_node_fact(_assign_split_side(cluster, fact), fact, payload)
 
 
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
@@ -376,7 +378,7 @@ def _apply_external_fact(
             return cluster.with_node(payload.subject, node)
 
 
-def _place_new_node(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
+def _assign_split_side(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
     """Add a node that starts during a partition to the side that the fault lists as its peers."""
     name, payload = fact.node, fact.payload
     if not cluster.faults or cluster.node(name).epoch:
@@ -394,11 +396,13 @@ def _place_new_node(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
     )
 
 
-def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> ObservedCluster:
+def _apply_node_fact(
+    cluster: ObservedCluster, fact: Fact, payload: NodeFactPayload
+) -> ObservedCluster:
     node = cluster.node(fact.node)
     if fact.epoch < node.epoch:
         return cluster
-    about = subject_of(payload) if fact.epoch == node.epoch else None
+    about = affected_member(payload) if fact.epoch == node.epoch else None
     if fact.epoch > node.epoch:
         node = ObservedNode(
             epoch=fact.epoch,
@@ -436,7 +440,7 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
             missed = {**node.missed, payload.target: misses[-MISSES_MAX:]}
             node = replace(node, missed=missed)
         case MemberChanged() | SuspicionRaised() | SuspicionConfirmed():
-            node = _apply_opinion(node, fact, payload)
+            node = _apply_member_update(node, fact, payload)
     return cluster.with_node(fact.node, node, about)
 
 
@@ -446,7 +450,7 @@ def _member_state(claim: Claim) -> MemberState:
     If an operator declared the member permanently lost, the result is `REMOVED`, because the member
     didn't leave gracefully.
     """
-    return MemberState.REMOVED if claim.forgotten else claim.state
+    return MemberState.REMOVED if claim.is_forcibly_removed else claim.state
 
 
 def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
@@ -518,7 +522,7 @@ def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode
     )
 
 
-def _apply_opinion(
+def _apply_member_update(
     node: ObservedNode, fact: Fact, payload: MemberChanged | SuspicionRaised | SuspicionConfirmed
 ) -> ObservedNode:
     match payload:
@@ -566,31 +570,33 @@ class OpinionIndex:
         self.tables: set[NodeId] = set()
         """Nodes that have a partition table with masters."""
         for name, node in nodes.items():
-            self._update_node_sets(name, node)
+            self._reindex_node(name, node)
         for name in live_nodes:
-            self.put(name, None, nodes[name], is_live=True)
+            self.update_node(name, None, nodes[name], is_live=True)
 
-    def put(
+    def update_node(
         self,
         name: NodeId,
         old: ObservedNode | None,
         new: ObservedNode,
-        about: NodeId | None = None,
+        changed_peer: NodeId | None = None,
         *,
         is_live: bool,
     ) -> None:
         """Update the index after the state of a node has changed.
 
         `old` is the node's previous state, or None if the node wasn't live. `is_live` describes the
-        node now. If the node changed its opinion of only one member, `about` names that
-        member. Otherwise, `about` is None.
+        node now. If the node changed its opinion of only one member, `changed_peer` names that
+        member. Otherwise, `changed_peer` is None.
         """
-        self._update_node_sets(name, new)
+        self._reindex_node(name, new)
         before = old.opinions if old is not None else {}
         after = new.opinions if is_live else {}
-        only_one_changed = about is not None and old is not None and about in after
+        only_one_changed = changed_peer is not None and old is not None and changed_peer in after
         for subject in (
-            (about,) if only_one_changed and about is not None else changed_names(before, after)
+            (changed_peer,)
+            if only_one_changed and changed_peer is not None
+            else changed_names(before, after)
         ):
             opinion = after.get(subject)
             if opinion is None:
@@ -598,7 +604,7 @@ class OpinionIndex:
             else:
                 self.opinions.setdefault(subject, {})[name] = opinion
 
-    def _update_node_sets(self, name: NodeId, node: ObservedNode) -> None:
+    def _reindex_node(self, name: NodeId, node: ObservedNode) -> None:
         for names, value in (
             (self.hint_holders, node.hints),
             (self.probers, node.missed),
@@ -620,7 +626,7 @@ def changed_names(before: Mapping[NodeId, object], after: Mapping[NodeId, object
     return names
 
 
-def subject_of(payload: Payload) -> NodeId | None:
+def affected_member(payload: Payload) -> NodeId | None:
     """Return the name of the member that a membership event is about, such as the suspected member.
     Return None for other events.
     """

@@ -10,6 +10,7 @@ from cluster.analysis.incidents.model import (
     Milestone,
     MilestoneName,
 )
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FactId,
@@ -34,9 +35,9 @@ def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) ->
         case PulseReported():
             return _record_oldest_hint(incident, fact, payload)
         case HintStored() if payload.target == incident.subject:
-            return _record_earliest(incident, "fallback write", fact.at, fact.id, fact.causes)
+            return _record_milestone(incident, "fallback write", fact.at, fact.id, fact.causes)
         case SuspicionConfirmed() if payload.subject == incident.subject:
-            incident = _record_earliest(incident, "confirmed", fact.at, fact.id, fact.causes)
+            incident = _record_milestone(incident, "confirmed", fact.at, fact.id, fact.causes)
             return _raise_milestone_count(incident, "confirmed", payload.confirmations)
         case ProbeMissed() if payload.target == incident.subject:
             known = incident.milestone("missed probe").count
@@ -55,7 +56,7 @@ def _record_fault(incident: Incident, cluster: ObservedCluster) -> Incident:
     fault = cluster.fault_on(incident.subject)
     if fault is None or fault.kind != incident.fault:
         return incident
-    return _record_earliest(incident, "fault", fault.at, fault.id)
+    return _record_milestone(incident, "fault", fault.at, fault.id)
 
 
 def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incident:
@@ -64,7 +65,7 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
     """
     for miss in cluster.missed_probes(incident.subject):
         if miss.at >= incident.began:
-            incident = _record_earliest(incident, "missed probe", miss.at, miss.id)
+            incident = _record_milestone(incident, "missed probe", miss.at, miss.id)
             incident = _raise_milestone_count(incident, "missed probe", 1)
     return incident
 
@@ -80,14 +81,14 @@ def _record_oldest_hint(incident: Incident, fact: Fact, pulse: PulseReported) ->
         if depth.target == incident.subject and depth.count:
             if depth.oldest_at < incident.began:
                 return incident  # The hint is left over from an earlier failure.
-            return _record_earliest(incident, "fallback write", depth.oldest_at, fact.id)
+            return _record_milestone(incident, "fallback write", depth.oldest_at, fact.id)
     return incident
 
 
-def _record_earliest(
+def _record_milestone(
     incident: Incident,
     name: MilestoneName,
-    at: int,
+    at: TimeUs,
     cause: FactId,
     further_causes: tuple[FactId, ...] = (),
 ) -> Incident:

@@ -38,7 +38,7 @@ MASTERED_STAGES: Final[tuple[StageName, ...]] = (
 )
 """Stages that are displayed for a cluster with masters, which has no hints or hash trees."""
 
-Sides = tuple[tuple[NodeId, ...], ...]
+SplitSides = tuple[tuple[NodeId, ...], ...]
 """Groups of nodes that can't reach each other, largest first."""
 
 MilestoneName = Literal[
@@ -172,7 +172,7 @@ class Incident(Struct, frozen=True):
     """
     declarations: tuple[tuple[NodeId, int], ...] = ()
     """Set only by earlier releases, which recorded a split as one incident for each node."""
-    sides: Sides = ()
+    sides: SplitSides = ()
     """The sides of a network split. Empty if the incident is the failure of one member."""
     sibling_keys: tuple[str, ...] = ()
     """The keys whose concurrent versions became siblings when the sides merged."""
@@ -226,16 +226,20 @@ class Incident(Struct, frozen=True):
         return bool(back.ended) and not back.overtaken
 
 
-def one_for_each_subject(incidents: Iterable[Incident]) -> list[Incident]:
+def expand_per_affected_node(incidents: Iterable[Incident]) -> list[Incident]:
     """Repeat a split for each node that it cuts off, because scripts look incidents up by node."""
     return [replace(each, subject=name) for each in incidents for name in each.subjects]
 
 
 def total_hints_to_deliver(
-    hints_stage: IncidentStage, returned_stage: IncidentStage, pending_hints: int, *, removed: bool
+    hints_stage: IncidentStage,
+    returned_stage: IncidentStage,
+    pending_hints: int,
+    *,
+    was_evicted: bool,
 ) -> int:
     """Return the total number of hints (stored writes) for a member that has come back. The total
     includes the hints that were already delivered and the `pending_hints` hints that are still pending.
     """
     total = pending_hints + returned_stage.count
-    return total if removed else max(hints_stage.count, total)
+    return total if was_evicted else max(hints_stage.count, total)

@@ -23,7 +23,7 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
     ended_at = update.ended or update["back"].ended
     if ended_at:  # The subject is still the master, or its replacement wasn't observed.
         for name in PROMOTION:
-            update.end_stage(name, ended_at, overtaken=True)
+            update.end_stage(name, ended_at, cut_short=True)
         update.skip_stages(*PROMOTION)
         return
     views = [n for n in cluster.nodes if n in update.views]

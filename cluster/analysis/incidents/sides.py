@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
-from cluster.analysis.incidents.model import Sides
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.analysis.incidents.model import SplitSides
+from cluster.config import TimeUs
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 
 
-def sides_by_faults(cluster: ObservedCluster) -> Sides:
+def sides_from_faults(cluster: ObservedCluster) -> SplitSides:
     """Return the sides into which the active partitions and isolations divide the nodes."""
     faults = [fault for fault in cluster.faults if fault.kind in ("partition", "isolate")]
     groups: dict[tuple[bool, ...], list[NodeId]] = {}
@@ -17,10 +18,12 @@ def sides_by_faults(cluster: ObservedCluster) -> Sides:
         if node.epoch and not node.departed:
             key = (name in f.peers if f.kind == "partition" else name == f.subject for f in faults)
             groups.setdefault(tuple(key), []).append(name)
-    return _largest_first(cluster, groups.values())
+    return _sort_live_sides(cluster, groups.values())
 
 
-def sides_by_opinions(cluster: ObservedCluster, reporter: NodeId, since: int) -> Sides:
+def sides_from_member_views(
+    cluster: ObservedCluster, reporter: NodeId, since: TimeUs
+) -> SplitSides:
     """Return the sides of a split, if `reporter` and another live node have declared each other
     dead after the time `since`. A node that merely hasn't learned of a peer's return forms no side.
     """
@@ -40,14 +43,14 @@ def sides_by_opinions(cluster: ObservedCluster, reporter: NodeId, since: int) ->
     if not any(has_declared(reporter, n) and has_declared(n, reporter) for n in live):
         return ()
     accused = {name: {other for other in live if accusation(name, other)} for name in live}
-    return sides_by_faults(cluster) or _largest_first(cluster, connected_components(accused))
+    return sides_from_faults(cluster) or _sort_live_sides(cluster, connected_components(accused))
 
 
-def _largest_first(cluster: ObservedCluster, groups: Iterable[Collection[NodeId]]) -> Sides:
+def _sort_live_sides(cluster: ObservedCluster, groups: Iterable[Collection[NodeId]]) -> SplitSides:
     """Sort the groups that have a live node. Return no sides unless there are at least two."""
     live = [g for g in groups if not cluster.live_nodes.isdisjoint(g)]
-    sides = [tuple(sorted(group, key=natural_order)) for group in live]
-    sides.sort(key=lambda side: (-len(side), natural_order(side[0])))
+    sides = [tuple(sorted(group, key=natural_sort_key)) for group in live]
+    sides.sort(key=lambda side: (-len(side), natural_sort_key(side[0])))
     return tuple(sides) if len(sides) > 1 else ()
 
 

@@ -13,18 +13,18 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import Opinion
 from cluster.analysis.incidents.model import Incident
-from cluster.analysis.incidents.sides import sides_by_faults
+from cluster.analysis.incidents.sides import sides_from_faults
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
-from cluster.analysis.incidents.wait_text import name_list
+from cluster.analysis.incidents.wait_text import format_names
 from cluster.facts import HintsDelivered, NameWon, PartitionFilled, SiblingsKept
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
-from cluster.values.rooms import room_of
+from cluster.values.rooms import room_name_from_key
 
 CONFLICTS_MAX: Final = 500
 """Maximum number of keys with siblings, and of merged rooms, that a split records."""
 
 
-class _Crossing(NamedTuple):
+class _CrossSideView(NamedTuple):
     """A live node's opinion of a live node on another side."""
 
     observer: NodeId
@@ -32,14 +32,14 @@ class _Crossing(NamedTuple):
     opinion: Opinion
 
 
-def with_conflict(incident: Incident, payload: SiblingsKept | NameWon) -> Incident:
+def with_merge_conflict(incident: Incident, payload: SiblingsKept | NameWon) -> Incident:
     """Record a key with siblings or a merged room in a split that is being merged."""
     if not incident.sides or incident.ended or not incident.stage("back").began:
         return incident
     if isinstance(payload, NameWon):
         rooms = dict.fromkeys((*incident.merged_rooms, payload.room))
         return replace(incident, merged_rooms=tuple(rooms)[:CONFLICTS_MAX])
-    if room_of(payload.key.encode(errors="replace")) is not None:
+    if room_name_from_key(payload.key.encode(errors="replace")) is not None:
         return incident  # The merge of the room resolves the siblings of its checkpoint.
     keys = dict.fromkeys((*incident.sibling_keys, payload.key))
     return replace(incident, sibling_keys=tuple(keys)[:CONFLICTS_MAX])
@@ -50,7 +50,7 @@ def update_split_stages(update: IncidentUpdate) -> None:
     side_of = {name: index for index, side in enumerate(sides) for name in side}
     live = [name for name in side_of if cluster.is_live(name)]
     crossings = [
-        _Crossing(observer, name, opinion)
+        _CrossSideView(observer, name, opinion)
         for observer in live
         for name in live
         if side_of[observer] != side_of[name]
@@ -62,26 +62,26 @@ def update_split_stages(update: IncidentUpdate) -> None:
         if count := sum(n for target, n in hints.items() if side_of.get(target, own) != own):
             held[name] = count
     if not update["back"].ended:
-        _update_detection(update, crossings)
-    if not update["back"].began and _is_healed(update, crossings):
+        _update_detection_stages(update, crossings)
+    if not update["back"].began and _is_split_healed(update, crossings):
         update.begin_stage("back", update.fact.at, NOBODY)
         update.end_stage("hints", update.fact.at)
-        update.end_stage("rebuilt", update.fact.at, overtaken=True)
+        update.end_stage("rebuilt", update.fact.at, cut_short=True)
         update.skip_stages("hints", "rebuilt")
     if update["back"].began:
-        _update_rejoin(update, crossings)
-        _update_merge(update, live, held)
+        _update_rejoin_stage(update, crossings)
+        _update_merge_stage(update, live, held)
     else:
         update.set_wait_reason("back", "the network to be healed", code="heal")
-        _update_hints(update, held)
-        _update_rebuild(update, crossings)
+        _update_hints_stage(update, held)
+        _update_rebuild_stage(update, crossings)
 
 
-def _update_detection(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
+def _update_detection_stages(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
     began = update.incident.began
     update.begin_stage("silent", began, NOBODY, update.incident.milestone("fault").causes)
     update.set_wait_reason("silent", "a node to detect the split", code="detection")
-    accusing = [c for c in crossings if c.opinion.reports_failure]
+    accusing = [c for c in views if c.opinion.reports_failure]
     if not accusing:
         return
     at, first = min((c.opinion.suspected_at or c.opinion.since, c.observer) for c in accusing)
@@ -95,21 +95,21 @@ def _update_detection(update: IncidentUpdate, crossings: list[_Crossing]) -> Non
     at, first = min(declared)
     update.end_stage("suspected", at, first)
     update.begin_stage("dead", max(at, update["suspected"].began), first)
-    if unaware := {c.observer for c in crossings if c.opinion.state < MemberState.DEAD}:
-        waiting = f"{name_list(unaware)} to mark the other side as dead"
+    if unaware := {c.observer for c in views if c.opinion.state < MemberState.DEAD}:
+        waiting = f"{format_names(unaware)} to mark the other side as dead"
         update.set_wait_reason("dead", waiting, code="gossip", nodes=unaware)
     else:
         update.end_stage("dead", *max(declared))
 
 
-def _is_healed(update: IncidentUpdate, crossings: list[_Crossing]) -> bool:
+def _is_split_healed(update: IncidentUpdate, views: list[_CrossSideView]) -> bool:
     """Return whether the injected faults have ended, a node has reached another side again, or only
     one side still runs.
     """
     cluster, fault = update.cluster, update.incident.fault
     since = update["dead"].began
-    reached = [o.state is ALIVE and o.since > since for _, _, o in crossings]
-    if sides_by_faults(cluster):  # Another tool can heal the links without ending the fault.
+    reached = [o.state is ALIVE and o.since > since for _, _, o in views]
+    if sides_from_faults(cluster):  # Another tool can heal the links without ending the fault.
         return bool(since and reached) and all(reached)
     if fault == "cut" and not any(each.kind == "cut" for each in cluster.faults):
         return True
@@ -118,21 +118,23 @@ def _is_healed(update: IncidentUpdate, crossings: list[_Crossing]) -> bool:
     return fault in ("partition", "isolate") or any(reached) or running_sides < 2
 
 
-def _update_hints(update: IncidentUpdate, held: dict[NodeId, int]) -> None:
+def _update_hints_stage(update: IncidentUpdate, hint_counts: dict[NodeId, int]) -> None:
     """Update the stage in which each side holds hints for the other sides. Its count falls when a
     side removes the unreachable nodes from its ring, because its hints then go to the new replicas.
     """
-    if held:
-        update.begin_stage("hints", update.fact.at, next(iter(held)))
+    if hint_counts:
+        update.begin_stage("hints", update.fact.at, next(iter(hint_counts)))
     if update["hints"].began:
-        update.set_stage_count("hints", sum(held.values()))
-        update.set_wait_reason("hints", "the network to be healed", code="hints-stored", nodes=held)
+        update.set_stage_count("hints", sum(hint_counts.values()))
+        update.set_wait_reason(
+            "hints", "the network to be healed", code="hints-stored", nodes=hint_counts
+        )
 
 
-def _update_rebuild(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
+def _update_rebuild_stage(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
     """Update the stage in which a side with a majority builds a ring without the other sides."""
     cluster = update.cluster
-    removals = [(o.since, n) for n, _, o in crossings if o.state is MemberState.REMOVED]
+    removals = [(o.since, n) for n, _, o in views if o.state is MemberState.REMOVED]
     if not removals or update["rebuilt"].settled:
         return
     at, first = min(removals)
@@ -140,36 +142,38 @@ def _update_rebuild(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
         return
     update.begin_stage("rebuilt", max(at, update.incident.began), first)
     if isinstance(update.fact.payload, PartitionFilled):
-        update.count_rebuilt_replica()
-    side = [c for c in crossings if not update.incident.separates(c.observer, first)]
+        update.increment_rebuilt_count()
+    side = [c for c in views if not update.incident.separates(c.observer, first)]
     lagging = {c.observer for c in side if c.name in cluster.node(c.observer).ring_members}
     receiving = {c.observer for c in side if cluster.node(c.observer).pending_partitions}
     if lagging:
-        waiting = f"{name_list(lagging)} to remove the other side from the ring"
+        waiting = f"{format_names(lagging)} to remove the other side from the ring"
         update.set_wait_reason("rebuilt", waiting, code="ring-removal", nodes=lagging)
     elif receiving:
-        update.wait_for_transfers("rebuilt", receiving)
+        update.mark_awaiting_transfers("rebuilt", receiving)
     else:
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
 
-def _update_rejoin(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
+def _update_rejoin_stage(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
     back = update["back"]
-    if unaware := {c.observer for c in crossings if c.opinion.reports_failure}:
-        waiting = f"{name_list(unaware)} to mark the other side as alive"
+    if unaware := {c.observer for c in views if c.opinion.reports_failure}:
+        waiting = f"{format_names(unaware)} to mark the other side as alive"
         update.set_wait_reason("back", waiting, code="gossip", nodes=unaware)
     # Until `UNNOTICED_US` has passed, a probe might still be about to fail.
     elif back.open and (
         update["suspected"].began or update.cluster.at >= back.began + UNNOTICED_US
     ):
         for name in ("silent", "suspected", "dead"):
-            update.end_stage(name, back.began, overtaken=True)
+            update.end_stage(name, back.began, cut_short=True)
         update.skip_stages("suspected", "dead")
-        last = max(((c.opinion.since, c.observer) for c in crossings), default=(0, NOBODY))
+        last = max(((c.opinion.since, c.observer) for c in views), default=(0, NOBODY))
         update.end_stage("back", *last)
 
 
-def _update_merge(update: IncidentUpdate, live: list[NodeId], held: dict[NodeId, int]) -> None:
+def _update_merge_stage(
+    update: IncidentUpdate, live: list[NodeId], hint_counts: dict[NodeId, int]
+) -> None:
     """Update the stage in which the sides exchange their hints and return to one ring."""
     cluster, fact, rejoined_at = update.cluster, update.fact, update["back"].ended
     if update["returned"].settled:
@@ -180,11 +184,11 @@ def _update_merge(update: IncidentUpdate, live: list[NodeId], held: dict[NodeId,
         update.set_stage_count("returned", update["returned"].count + payload.delivered)
         if update["hints"].began:  # The sides store hints until they notice the heal.
             update.set_stage_count("hints", max(update["hints"].count, update["returned"].count))
-    if held:
-        waiting = f"hints: {sum(held.values()):,} on {name_list(held)}"
-        update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=held)
+    if hint_counts:
+        waiting = f"hints: {sum(hint_counts.values()):,} on {format_names(hint_counts)}"
+        update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=hint_counts)
     elif receiving := {name for name in live if cluster.node(name).pending_partitions}:
-        update.wait_for_transfers("returned", receiving)
+        update.mark_awaiting_transfers("returned", receiving)
     elif len({cluster.node(name).ring for name in live}) > 1:
         update.set_wait_reason("returned", "all nodes to use the same ring", code="same-ring")
     elif not rejoined_at or any(cluster.node(name).reported_at <= rejoined_at for name in live):

@@ -23,10 +23,11 @@ from cluster.analysis.incidents.promotion import update_promotion_stages
 from cluster.analysis.incidents.split_stages import update_split_stages
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import (
+    format_names,
     format_names_with_verb,
     format_partition_count,
-    name_list,
 )
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     HintsDelivered,
@@ -58,10 +59,10 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
         _update_detection_stages(update)
         _update_hints_stage(update)
         _update_rebuild_stage(update)
-        if _close_if_member_left(update):
+        if _try_close_as_graceful_leave(update):
             return
         _update_rejoin_stage(update)
-        if _handle_false_alarm(update):
+        if _try_close_as_false_alarm(update):
             return
         _update_catch_up_stage(update)
     _update_anti_entropy_stage(update)
@@ -71,7 +72,7 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
 def _update_stage_counts(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
-        update.count_rebuilt_replica()
+        update.increment_rebuilt_count()
     elif (
         isinstance(payload, HintsDelivered)
         and payload.target == update.subject
@@ -124,14 +125,14 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
 
 
 def _current_failure_reports(
-    update: IncidentUpdate, accused: dict[NodeId, Opinion]
+    update: IncidentUpdate, reports: dict[NodeId, Opinion]
 ) -> dict[NodeId, Opinion]:
     """Return the reports that marked the member as suspect or dead during this incident.
 
     Older reports are omitted, because they can be left over from an earlier failure of the same
     process.
     """
-    return {n: o for n, o in accused.items() if o.since >= update.incident.began}
+    return {n: o for n, o in reports.items() if o.since >= update.incident.began}
 
 
 def _update_hints_stage(update: IncidentUpdate) -> None:
@@ -156,7 +157,7 @@ def _update_hints_stage(update: IncidentUpdate) -> None:
             "hints", max(update["hints"].count, total + update["returned"].count)
         )
     if total:
-        waiting = f"{total:,} stored for {update.subject} on {name_list(hint_counts)}"
+        waiting = f"{total:,} stored for {update.subject} on {format_names(hint_counts)}"
         update.set_wait_reason("hints", waiting, code="hints-stored", nodes=hint_counts)
 
 
@@ -173,7 +174,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         for n, o in update.accusing.items()
         if o.state is MemberState.REMOVED and o.epoch >= update.incident.epoch
     }
-    if removed_at and not _keeps_its_role(update):
+    if removed_at and not _is_member_irreplaceable(update):
         at, first = min((since, n) for n, since in removed_at.items())
         update.end_stage("hints", at, first)
         update.begin_stage("rebuilt", max(at, update.incident.began), first)
@@ -189,17 +190,17 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     rings = {cluster.node(n).ring for n in side}
     stale = [n for n in side if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
-        waiting = f"{name_list(lagging)} to remove {update.subject} from the ring"
+        waiting = f"{format_names(lagging)} to remove {update.subject} from the ring"
         update.set_wait_reason("rebuilt", waiting, code="ring-removal", nodes=lagging)
     elif receiving:
-        update.wait_for_transfers("rebuilt", receiving)
+        update.mark_awaiting_transfers("rebuilt", receiving)
     elif len(rings) > 1 or stale:
         update.set_wait_reason("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
 
-def _keeps_its_role(update: IncidentUpdate) -> bool:
+def _is_member_irreplaceable(update: IncidentUpdate) -> bool:
     """Return whether the architecture can't hand the failed member's work to other nodes, as with a
     single master. The incident then lasts until the member returns.
     """
@@ -210,7 +211,7 @@ def _keeps_its_role(update: IncidentUpdate) -> bool:
     )
 
 
-def _close_if_member_left(update: IncidentUpdate) -> bool:
+def _try_close_as_graceful_leave(update: IncidentUpdate) -> bool:
     """Close the incident if the member turns out to have left gracefully. Such an incident arises
     when the other nodes miss the member's announcement. Return whether the incident was closed.
     """
@@ -229,7 +230,7 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     node = cluster.node(update.subject)
     restarted = node.epoch > incident.epoch
     if not update["back"].began:
-        at = _member_back_at(update, restarted)
+        at = _member_return_time(update, restarted)
         if not at:
             code, text = _rejoin_wait_reason(update)
             update.set_wait_reason("back", text, code=code)
@@ -243,19 +244,19 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     elif missing:
         waiting = f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet"
         update.set_wait_reason("back", waiting, code="gossip", nodes=missing)
-    elif views and update["back"].open and _is_detected_or_expired(update):
+    elif views and update["back"].open and _is_detection_period_over(update):
         since, last = max((o.since, n) for n, o in views.items())
         at = max(update["back"].began, since)
         if restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
-                update.end_stage(name, min(at, update["back"].began), overtaken=True)
+                update.end_stage(name, min(at, update["back"].began), cut_short=True)
         update.end_stage("hints", at)
-        update.end_stage("rebuilt", at, overtaken=True)
+        update.end_stage("rebuilt", at, cut_short=True)
         update.skip_stages("suspected", "dead", "hints", "rebuilt")
         update.end_stage("back", at, last)
 
 
-def _is_detected_or_expired(update: IncidentUpdate) -> bool:
+def _is_detection_period_over(update: IncidentUpdate) -> bool:
     """Return whether to stop waiting for the other nodes to detect a failure.
 
     The wait ends when a node suspects the member, when the member restarts, or when the member has
@@ -268,7 +269,7 @@ def _is_detected_or_expired(update: IncidentUpdate) -> bool:
     )
 
 
-def _member_back_at(update: IncidentUpdate, restarted: bool) -> int:
+def _member_return_time(update: IncidentUpdate, restarted: bool) -> TimeUs:
     """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
@@ -324,7 +325,7 @@ def _rejoin_wait_reason(update: IncidentUpdate) -> tuple[WaitCode, str]:
             return "restart", f"{update.subject} to be restarted"
 
 
-def _handle_false_alarm(update: IncidentUpdate) -> bool:
+def _try_close_as_false_alarm(update: IncidentUpdate) -> bool:
     """Check whether the incident is a false alarm, and update it if so. Return True for a false
     alarm.
 
@@ -357,7 +358,7 @@ def _handle_false_alarm(update: IncidentUpdate) -> bool:
     return _close_false_alarm(update, at)
 
 
-def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
+def _close_false_alarm(update: IncidentUpdate, at: TimeUs) -> bool:
     """Close an incident that was a false alarm. If hints were stored for the member, the incident
     stays open until they have been delivered. Always return True.
     """
@@ -386,7 +387,9 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
     hint_counts = cluster.hint_counts_for(subject)
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
-    total = total_hints_to_deliver(update["hints"], update["returned"], remaining, removed=removed)
+    total = total_hints_to_deliver(
+        update["hints"], update["returned"], remaining, was_evicted=removed
+    )
     pending_partitions = cluster.node(subject).pending_partitions
     fresh = all(
         cluster.node(n).reported_at > update["back"].ended
@@ -394,7 +397,7 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
         if cluster.is_live(n)
     )
     if remaining:
-        waiting = f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}"
+        waiting = f"hints: {remaining:,} of {total:,} on {format_names(hint_counts)}"
         update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=hint_counts)
     elif pending_partitions:
         waiting = f"{subject} is still receiving {format_partition_count(pending_partitions)}"
@@ -413,7 +416,7 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
         return
     cluster, subjects = update.cluster, update.incident.subjects
-    subject = name_list(list(subjects))
+    subject = format_names(list(subjects))
     since = max(update["back"].ended, update["returned"].ended)
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     stale = [n for n in live if cluster.node(n).reported_at <= since]
@@ -427,29 +430,29 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     ]
     if not pairs:
         if stale:
-            _wait_for_reports(update, "trees clean", stale)
+            _mark_awaiting_reports(update, "trees clean", stale)
         else:
             update.skip_stages("trees clean")  # No live node shares a hash tree with the subject.
         return
     update.begin_stage("trees clean", since, update["back"].witness)
     lagging = {each.peer if n in subjects else n for n, each in pairs if each.at <= since}
-    differing = {each.peer if n in subjects else n for n, each in pairs if not each.clean}
+    differing = {each.peer if n in subjects else n for n, each in pairs if not each.is_in_sync}
     if lagging:
         possessive = "its" if len(lagging) == 1 else "their"
-        waiting = f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s"
+        waiting = f"{format_names(lagging)} to compare {possessive} replicas with {subject}'s"
         update.set_wait_reason("trees clean", waiting, code="tree-comparison", nodes=lagging)
     elif differing:
-        waiting = f"{subject} to repair replicas that differ from {name_list(differing)}"
+        waiting = f"{subject} to repair replicas that differ from {format_names(differing)}"
         update.set_wait_reason("trees clean", waiting, code="tree-repair", nodes=differing)
     elif stale:
-        _wait_for_reports(update, "trees clean", stale)
+        _mark_awaiting_reports(update, "trees clean", stale)
     else:
         update.end_stage("trees clean", update.fact.at, update.fact.node)
 
 
-def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:
+def _mark_awaiting_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:
     update.set_wait_reason(
-        stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes
+        stage, f"the next report from {format_names(nodes)}", code="reports", nodes=nodes
     )
 
 
@@ -489,7 +492,7 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
         waiting = f"{update.subject} to sync with its master"
         update.set_wait_reason("one view", waiting, code="transfers")
     elif stale:
-        _wait_for_reports(update, "one view", stale)
+        _mark_awaiting_reports(update, "one view", stale)
     elif live:
         update.end_stage("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:

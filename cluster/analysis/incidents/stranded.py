@@ -16,14 +16,14 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 
 
-def _owners(ring: RingTable | None, partition: int) -> set[NodeId]:
+def _partition_owners(ring: RingTable | None, partition: int) -> set[NodeId]:
     if ring is None or partition >= len(ring.owners):
         return set()
     return {ring.members[owner] for owner in ring.owners[partition]}
 
 
-def with_stranded(
-    incidents: tuple[Incident, ...], before: ObservedCluster, reporter: NodeId, new: RingTable
+def with_unavailable_partitions(
+    incidents: tuple[Incident, ...], before: ObservedCluster, reporter: NodeId, new_ring: RingTable
 ) -> tuple[Incident, ...]:
     """Record the partitions that a node's new ring strands, in the incidents of their former owners."""
     node, live = before.node(reporter), before.live_nodes
@@ -38,11 +38,13 @@ def with_stranded(
         return incidents
     found: dict[NodeId, set[int]] = {}
     for partition in range(len(old.owners)):
-        owners = _owners(old, partition)
-        if not owners <= down or _owners(new, partition) <= down:
+        owners = _partition_owners(old, partition)
+        if not owners <= down or _partition_owners(new_ring, partition) <= down:
             continue
         # The reporter's old ring can be out of date, for example after a split.
-        if not any(name in _owners(before.node(name).assignment, partition) for name in live):
+        if not any(
+            name in _partition_owners(before.node(name).assignment, partition) for name in live
+        ):
             for name in owners:
                 found.setdefault(name, set()).add(partition)
     return tuple(
@@ -53,7 +55,7 @@ def with_stranded(
     )
 
 
-def still_stranded(incident: Incident, incidents: Sequence[Incident]) -> frozenset[int]:
+def unavailable_partitions(incident: Incident, incidents: Sequence[Incident]) -> frozenset[int]:
     """Return the incident's stranded partitions of which no former owner has returned."""
     back = (i for i in incidents if i.stranded and i.stage("back").began >= incident.began)
     return frozenset(incident.stranded).difference(*(i.stranded for i in back))

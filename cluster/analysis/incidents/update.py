@@ -15,6 +15,7 @@ from cluster.analysis.incidents.model import (
     WaitCode,
 )
 from cluster.analysis.incidents.wait_text import format_names_with_verb, format_transfer_count
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FactId,
@@ -58,20 +59,20 @@ class IncidentUpdate:
         return self.stages[name]
 
     def begin_stage(
-        self, name: StageName, at: int, witness: NodeId, causes: tuple[FactId, ...] = ()
+        self, name: StageName, at: TimeUs, observer: NodeId, causes: tuple[FactId, ...] = ()
     ) -> None:
         """Begin a stage, unless it has already begun or was skipped.
 
-        `witness` is the node that observed the start. If `causes` is empty and that node reported
+        `observer` is the node that observed the start. If `causes` is empty and that node reported
         the current fact, the fact is recorded as the cause.
         """
         stage = self.stages[name]
         if not stage.began and not stage.skipped:
-            causes = causes or self._causing_fact_ids(witness)
-            self.stages[name] = replace(stage, began=at, witness=witness, causes=causes)
+            causes = causes or self._causing_fact_ids(observer)
+            self.stages[name] = replace(stage, began=at, witness=observer, causes=causes)
 
     def end_stage(
-        self, name: StageName, at: int, witness: NodeId = NOBODY, *, overtaken: bool = False
+        self, name: StageName, at: TimeUs, observer: NodeId = NOBODY, *, cut_short: bool = False
     ) -> None:
         stage = self.stages[name]
         if not stage.open:
@@ -79,9 +80,9 @@ class IncidentUpdate:
         self.stages[name] = replace(
             clear_wait_reason(stage),
             ended=max(at, stage.began),
-            witness=witness or stage.witness,
-            causes=self._causing_fact_ids(witness) or stage.causes,
-            overtaken=overtaken,
+            witness=observer or stage.witness,
+            causes=self._causing_fact_ids(observer) or stage.causes,
+            overtaken=cut_short,
         )
 
     def reset_stage(self, name: StageName) -> None:
@@ -89,7 +90,7 @@ class IncidentUpdate:
         self.stages[name] = IncidentStage(name)
 
     def move_transition_earlier(
-        self, previous_stage: StageName, name: StageName, at: int, observer: NodeId
+        self, previous_stage: StageName, name: StageName, at: TimeUs, observer: NodeId
     ) -> None:
         """Move the boundary between two consecutive stages back to the time `at`. The stage
         `previous_stage` then ends at that time, and the open stage `name` starts.
@@ -118,7 +119,7 @@ class IncidentUpdate:
         self,
         name: StageName,
         waiting_on: str,
-        due: int = 0,
+        due: TimeUs = 0,
         *,
         code: WaitCode = "",
         nodes: Iterable[NodeId] = (),
@@ -134,11 +135,11 @@ class IncidentUpdate:
         if waiting != stage:
             self.stages[name] = waiting
 
-    def set_stage_count(self, name: StageName, number: int) -> None:
-        if self.stages[name].count != number:
-            self.stages[name] = replace(self.stages[name], count=number)
+    def set_stage_count(self, name: StageName, item_count: int) -> None:
+        if self.stages[name].count != item_count:
+            self.stages[name] = replace(self.stages[name], count=item_count)
 
-    def count_rebuilt_replica(self) -> None:
+    def increment_rebuilt_count(self) -> None:
         """Count the transfer that the current fact reports, up to the number of replicas that the
         subjects had. A ring change also moves a few replicas only to balance the load.
 
@@ -151,16 +152,16 @@ class IncidentUpdate:
         if not 0 < lost <= self.stages["rebuilt"].count + len(self.incident.stranded):
             self.set_stage_count("rebuilt", self.stages["rebuilt"].count + 1)
 
-    def wait_for_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:
+    def mark_awaiting_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:
         count = sum(self.cluster.node(node).pending_partitions for node in receivers)
         subject = format_names_with_verb(list(receivers), "is", "are")
         waiting = f"{subject} still receiving {format_transfer_count(count, len(receivers))}"
         self.set_wait_reason(name, waiting, code="transfers", nodes=receivers)
 
-    def finish(self, at: int, *, false_alarm: bool = False) -> None:
+    def finish(self, at: TimeUs, *, false_alarm: bool = False) -> None:
         """Close the incident by ending its open stages and skipping those that haven't begun."""
         for name in list(self.stages):
-            self.end_stage(name, at, overtaken=True)
+            self.end_stage(name, at, cut_short=True)
             self.skip_stages(name)
         self.ended = at
         self.false_alarm = false_alarm

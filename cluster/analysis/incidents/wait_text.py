@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.values.members import NodeId
 
 
-def name_list(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
+def format_names(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
     """Format node names as "n1 n2 n5", or as a count such as "8 nodes" if there are more than five."""
     if len(nodes) > 5:
         return f"{len(nodes)} nodes"
@@ -13,15 +13,15 @@ def name_list(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
 
 
 def format_names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
-    return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
+    return f"{format_names(nodes)} {singular if len(nodes) == 1 else plural}"
 
 
 def format_partition_count(count: int) -> str:
     return "1 partition" if count == 1 else f"{count} partitions"
 
 
-def format_transfer_count(count: int, receivers: int) -> str:
+def format_transfer_count(count: int, receiver_count: int) -> str:
     """Format a number of partition transfers. Several nodes can receive the same partition, so their
     sum is a number of replicas.
     """
-    return format_partition_count(count) if receivers < 2 else f"{count} replicas"
+    return format_partition_count(count) if receiver_count < 2 else f"{count} replicas"

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
 from cluster.analysis.losses import KeyHistory
+from cluster.config import TimeUs
 
 AnomalyName = Literal[
     "two values at once",  # One read returned several values.
@@ -40,7 +41,7 @@ class Anomaly(Struct, frozen=True):
     """
 
     @property
-    def ended_at(self) -> int:
+    def ended_at(self) -> TimeUs:
         """Time at which the last of the anomaly's operations ended, in microseconds."""
         return max(op.ended for op in self.operations)
 
@@ -74,7 +75,7 @@ def classify_anomaly(
     """Classify and describe a violation of linearizability, such as a stale read. `counterexample` contains
     the operations that prove the violation, and `history` contains all operations on the same key.
     """
-    key_history = KeyHistory(counterexample, siblings=False, complete=True)
+    key_history = KeyHistory(counterexample, keeps_siblings=False, has_all_writes=True)
     stale = key_history.find_stale_reads()
     if stale:
         worst = min(stale, key=lambda s: s.read.ended)
@@ -136,7 +137,7 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
         return False
     last = max(reads, key=lambda read: (read.invoked, read.number))
     others = (d for d in history if d.is_mutation and d is not write and _might_have_read(last, d))
-    key_history = KeyHistory([write, last, *others], siblings=False, complete=True)
+    key_history = KeyHistory([write, last, *others], keeps_siblings=False, has_all_writes=True)
     return bool(key_history.find_stale_reads())
 
 

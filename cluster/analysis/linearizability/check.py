@@ -24,16 +24,17 @@ from cluster.analysis.linearizability.counterexamples import (
     shrink_counterexample,
 )
 from cluster.analysis.linearizability.search import (
-    OrderAnswer,
+    YesNoUndecided,
     find_linearization,
     to_register_steps,
 )
 from cluster.analysis.losses import KeyHistory
+from cluster.config import TimeUs
 
 
 class KeyVerdict(Struct, frozen=True):
     key: str
-    linearizable: OrderAnswer
+    linearizable: YesNoUndecided
     operations: int
     """Number of operations that were checked, which excludes rejected writes and reads without a
     result.
@@ -50,11 +51,11 @@ class HistoryVerdict(Struct, frozen=True):
     """Number of keys that were skipped because they are counters or sets."""
 
     @property
-    def result(self) -> OrderAnswer:
+    def result(self) -> YesNoUndecided:
         """The overall result: "no" if any key isn't linearizable, otherwise "undecided" if any key
         is undecided, otherwise "yes".
         """
-        answers: set[OrderAnswer] = {verdict.linearizable for verdict in self.verdicts}
+        answers: set[YesNoUndecided] = {verdict.linearizable for verdict in self.verdicts}
         return "no" if "no" in answers else "undecided" if "undecided" in answers else "yes"
 
     @property
@@ -67,12 +68,12 @@ class HistoryVerdict(Struct, frozen=True):
 def check_linearizable(
     operations: Iterable[ClientOperation],
     *,
-    complete: bool = True,
+    has_all_writes: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> HistoryVerdict:
     """Check whether the history of each register is linearizable.
 
-    Set `complete` to false if the history might be missing some writes. A key is then reported as
+    Set `has_all_writes` to false if the history might be missing some writes. A key is then reported as
     undecided if it has a value that no known write produced.
     """
     keys = group_by_key(operations)
@@ -82,7 +83,9 @@ def check_linearizable(
         if all(op.kind in ("write", "read", "delete") for op in key_operations)
     }
     verdicts = tuple(
-        check_key_linearizable(key, key_operations, complete=complete, states_max=states_max)
+        check_key_linearizable(
+            key, key_operations, has_all_writes=has_all_writes, states_max=states_max
+        )
         for key, key_operations in registers.items()
     )
     return HistoryVerdict(verdicts, len(keys) - len(registers))
@@ -92,13 +95,15 @@ def check_key_linearizable(
     key: str,
     operations: list[ClientOperation],
     *,
-    complete: bool = True,
+    has_all_writes: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> KeyVerdict:
     relevant = [
         d for d in operations if (d.may_have_applied if d.is_mutation else d.outcome == "ok")
     ]
-    anomaly = find_impossible_read(KeyHistory(operations, siblings=False, complete=complete))
+    anomaly = find_impossible_read(
+        KeyHistory(operations, keeps_siblings=False, has_all_writes=has_all_writes)
+    )
     if anomaly is not None:
         return KeyVerdict(key, "no", len(relevant), 0, anomaly)
     written = {op.value for op in relevant if op.kind == "write"}
@@ -115,7 +120,7 @@ def check_key_linearizable(
 
 
 def with_final_reads(
-    operations: Iterable[ClientOperation], final_values: dict[str, tuple[str, ...]], at: int
+    operations: Iterable[ClientOperation], final_values: dict[str, tuple[str, ...]], at: TimeUs
 ) -> list[ClientOperation]:
     """Return the history with one extra read per key, which returns the key's final value. These
     reads let the checker detect lost writes.

@@ -24,7 +24,7 @@ from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
 from cluster.analysis.linearizability.search import find_linearization, to_register_steps
 
 
-class ValueCluster(Struct, frozen=True):
+class WriteReadGroup(Struct, frozen=True):
     """A group of operations that consists of the only write of a value and all reads of that value."""
 
     operations: tuple[ClientOperation, ...]
@@ -35,7 +35,7 @@ class ValueCluster(Struct, frozen=True):
     latest_start: int
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
-    def violating_operations(self, other: ValueCluster) -> list[ClientOperation]:
+    def violating_operations(self, other: WriteReadGroup) -> list[ClientOperation]:
         """Return the operations that prove a violation of linearizability. They show that this
         group of operations must come both before and after the group `other`, which is impossible.
         """
@@ -54,14 +54,14 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
     Return an empty tuple if there is no such pair of values. If there are several pairs, choose the
     pair that occurred first.
     """
-    ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.earliest_end)
-    latest: list[tuple[ValueCluster, ...]] = [()]
+    ranked = sorted(group_reads_by_write(operations), key=lambda cluster: cluster.earliest_end)
+    latest: list[tuple[WriteReadGroup, ...]] = [()]
     """Element n contains the two clusters with the greatest `latest_start` among the first n clusters.
     """
     for cluster in ranked:
         top = sorted((*latest[-1], cluster), key=lambda c: c.latest_start, reverse=True)
         latest.append(tuple(top[:2]))
-    best: tuple[int, ValueCluster, ValueCluster] | None = None
+    best: tuple[int, WriteReadGroup, WriteReadGroup] | None = None
     reach = 0
     for cluster_a in sorted(ranked, key=lambda cluster: cluster.latest_start):
         while reach < len(ranked) and ranked[reach].earliest_end < cluster_a.latest_start:
@@ -78,7 +78,7 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
     )
 
 
-def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
+def group_reads_by_write(operations: Sequence[ClientOperation]) -> list[WriteReadGroup]:
     """Group each write with the reads of its value, for every value that was written exactly once.
 
     If the key was never deleted, the reads that found no value also form a group.
@@ -92,7 +92,7 @@ def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueClus
             times = 2 if op.retried or op.kind == "delete" else 1
             writes[value] = writes.get(value, 0) + times
     return [
-        ValueCluster(
+        WriteReadGroup(
             tuple(group),
             -1 if value is None else min(op.applied_no_later_than for op in group),
             max(op.invoked for op in group),

@@ -27,7 +27,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import NEVER, ClientOperation
 
-OrderAnswer = Literal["yes", "no", "undecided"]
+YesNoUndecided = Literal["yes", "no", "undecided"]
 ABSENT: Final = ""
 """The value of a register that was never written or was deleted. It can't equal a real value,
 because `to_register_steps` prefixes real values with "=".
@@ -38,7 +38,7 @@ equal.
 """
 
 
-class OrderedStep(Struct, frozen=True):
+class RegisterStep(Struct, frozen=True):
     """One read or write of a register, in the form that the linearizability check uses."""
 
     value: str
@@ -52,39 +52,39 @@ class OrderedStep(Struct, frozen=True):
 
 
 class SearchResult(Struct, frozen=True):
-    answer: OrderAnswer
+    answer: YesNoUndecided
     states: int
     """Number of search states that were visited."""
 
 
-def to_register_steps(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
+def to_register_steps(operations: Sequence[ClientOperation]) -> list[RegisterStep]:
     """Convert the operations on one register to the input of the linearizability check.
 
     Failed writes and reads that have no result are omitted. Each read must have returned at most
     one value.
     """
-    steps: list[OrderedStep] = []
+    steps: list[RegisterStep] = []
     for op in operations:
         if op.kind == "read":
             if op.outcome == "ok":
                 value = f"={op.read_values[0]}" if op.read_values else ABSENT
-                steps.append(OrderedStep(value, True, op.invoked, op.ended))
+                steps.append(RegisterStep(value, True, op.invoked, op.ended))
         elif op.may_have_applied:
             value = f"={op.value}" if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
-            steps.append(OrderedStep(value, False, op.invoked, ended))
+            steps.append(RegisterStep(value, False, op.invoked, ended))
             if op.retried:
-                steps.append(OrderedStep(value, False, op.invoked, NEVER))
+                steps.append(RegisterStep(value, False, op.invoked, NEVER))
     return steps
 
 
-def find_linearization(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
+def find_linearization(steps: Sequence[RegisterStep], states_max: int) -> SearchResult:
     """Search for a linearization of the steps. The result is "undecided" if the search would visit
     more than `states_max` states.
     """
     search = _LinearizationSearch(_simplify_steps(steps))
     visited: set[_State] = set()
-    stack: list[Iterator[_State]] = [iter([search.place_safe_steps(0, ABSENT)])]
+    stack: list[Iterator[_State]] = [iter([search.apply_forced_steps(0, ABSENT)])]
     while stack:
         state = next(stack[-1], None)
         if state is None:
@@ -108,7 +108,7 @@ class _LinearizationSearch:
     sorted by start time, and a set of operations is stored as a bit mask.
     """
 
-    def __init__(self, steps: Sequence[OrderedStep]) -> None:
+    def __init__(self, steps: Sequence[RegisterStep]) -> None:
         self._steps = sorted(steps, key=lambda step: step.invoked)
         self._all = (1 << len(steps)) - 1
         self._required = 0
@@ -125,25 +125,27 @@ class _LinearizationSearch:
     def is_complete(self, state: _State) -> bool:
         return not self._required & ~state[0]
 
-    def place_safe_steps(self, placed: int, value: str) -> _State:
+    def apply_forced_steps(self, done_mask: int, value: str) -> _State:
         """Extend a partial ordering with the operations that can safely come next, such as reads of
         the current value. These operations need no backtracking. Return the new search state.
         """
         while True:
-            candidates = self._next_step_indexes(placed)
+            candidates = self._next_step_indexes(done_mask)
             matching_reads = [
                 p for p in candidates if self._steps[p].reads and self._steps[p].value == value
             ]
             for index in matching_reads:
-                placed |= 1 << index
+                done_mask |= 1 << index
             if matching_reads:
                 continue
-            if self._pending_reads(value, placed):
-                return placed, value
-            unread_write = next((p for p in candidates if self._is_unread_write(p, placed)), None)
+            if self._pending_read_mask(value, done_mask):
+                return done_mask, value
+            unread_write = next(
+                (p for p in candidates if self._is_unread_write(p, done_mask)), None
+            )
             if unread_write is None:
-                return placed, _UNNEEDED
-            placed |= 1 << unread_write
+                return done_mask, _UNNEEDED
+            done_mask |= 1 << unread_write
             value = self._steps[unread_write].value
 
     def successor_states(self, state: _State) -> Iterator[_State]:
@@ -151,23 +153,23 @@ class _LinearizationSearch:
         that ended earlier are tried first.
         """
         placed, value = state
-        if self._pending_reads(value, placed) and not self._writes.get(value, 0) & ~placed:
+        if self._pending_read_mask(value, placed) and not self._writes.get(value, 0) & ~placed:
             return
         candidates = [p for p in self._next_step_indexes(placed) if not self._steps[p].reads]
         tried: set[str] = set()
         for index in sorted(candidates, key=lambda p: self._steps[p].ended):
             step = self._steps[index]
             if step.ended == NEVER:
-                if step.value in tried or not self._pending_reads(step.value, placed):
+                if step.value in tried or not self._pending_read_mask(step.value, placed):
                     continue
                 tried.add(step.value)
-            yield self.place_safe_steps(placed | 1 << index, step.value)
+            yield self.apply_forced_steps(placed | 1 << index, step.value)
 
-    def _next_step_indexes(self, placed: int) -> list[int]:
+    def _next_step_indexes(self, done_mask: int) -> list[int]:
         """Return the indexes of the operations that can come next in the order, sorted by start
         time.
         """
-        remaining = self._all & ~placed
+        remaining = self._all & ~done_mask
         limit = NEVER
         indexes: list[int] = []
         while remaining:
@@ -181,31 +183,33 @@ class _LinearizationSearch:
             remaining ^= bit
         return [index for index in indexes if self._steps[index].invoked <= limit]
 
-    def _pending_reads(self, value: str, placed: int) -> int:
+    def _pending_read_mask(self, value: str, done_mask: int) -> int:
         """Return the reads of `value` that the search hasn't placed in its ordering yet, as a bit
         mask.
         """
-        return self._reads.get(value, 0) & ~placed
+        return self._reads.get(value, 0) & ~done_mask
 
-    def _is_unread_write(self, index: int, placed: int) -> bool:
+    def _is_unread_write(self, index: int, done_mask: int) -> bool:
         step = self._steps[index]
-        return not (step.reads or step.ended == NEVER or self._pending_reads(step.value, placed))
+        return not (
+            step.reads or step.ended == NEVER or self._pending_read_mask(step.value, done_mask)
+        )
 
 
-def _simplify_steps(steps: Sequence[OrderedStep]) -> list[OrderedStep]:
+def _simplify_steps(steps: Sequence[RegisterStep]) -> list[RegisterStep]:
     """Simplify the input of the search by removing writes that have an unknown outcome and were
     never read.
 
     If a value has exactly one write, also narrow the time intervals of that write and its reads.
     """
     read_by: dict[str, int] = {}
-    written: dict[str, list[OrderedStep]] = {}
+    written: dict[str, list[RegisterStep]] = {}
     for step in steps:
         if step.reads:
             read_by[step.value] = min(read_by.get(step.value, NEVER), step.ended)
         else:
             written.setdefault(step.value, []).append(step)
-    simplified: list[OrderedStep] = []
+    simplified: list[RegisterStep] = []
     for step in steps:
         has_one_write = step.value != ABSENT and len(written.get(step.value, ())) == 1
         if step.reads:

@@ -15,10 +15,10 @@ from cluster.values.crdt import (
     Lww,
     LwwSet,
     Members,
-    Plain,
     Register,
     RegisterEntries,
     RegisterSet,
+    Scalar,
 )
 
 EMPTY_COUNTER: Final = Counter({}, crdt.NO_DOTS)
@@ -33,11 +33,11 @@ def delta(state: AddWinsSet | FieldMap, update: Any, dot: Dot) -> AddWinsSet | F
 
 
 def types_of(state: FieldMap, name: str) -> list[str]:
-    return state.types_of(name)
+    return state.field_types(name)
 
 
-def set_elements(members: Members) -> list[Plain]:
-    return AddWinsSet(members, crdt.NO_DOTS).shown()
+def set_elements(members: Members) -> list[Scalar]:
+    return AddWinsSet(members, crdt.NO_DOTS).json_value()
 
 
 def counter_delta(state: Counter, amount: int, dot: Dot) -> Counter:
@@ -52,17 +52,17 @@ def counter_total(entries: CounterEntries) -> int:
     return sum(entries.values())
 
 
-def lww_apply(state: Lww, value: Plain, dot: Dot, at: int) -> crdt.State:
+def lww_apply(state: Lww, value: Scalar, dot: Dot, at: int) -> crdt.CrdtState:
     return crdt.apply_update(state, LwwSet(value), dot, at)
 
 
-def register_delta(state: Register, value: Plain, dot: Dot) -> Register:
+def register_delta(state: Register, value: Scalar, dot: Dot) -> Register:
     return state.delta(RegisterSet(value), dot)
 
 
-def register_apply(state: Register, value: Plain, dot: Dot) -> Register:
+def register_apply(state: Register, value: Scalar, dot: Dot) -> Register:
     return state.join(register_delta(state, value, dot))
 
 
-def register_values(entries: RegisterEntries) -> list[Plain]:
-    return Register(entries, crdt.NO_DOTS).shown()
+def register_values(entries: RegisterEntries) -> list[Scalar]:
+    return Register(entries, crdt.NO_DOTS).json_value()

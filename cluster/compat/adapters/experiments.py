@@ -21,17 +21,17 @@ from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE
 from cluster.experiments.overlay.world import OverlaySimulation
 from cluster.experiments.pairs import harness as pair_cluster
 from cluster.experiments.pairs import model as pair_record
-from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizClient
+from cluster.experiments.pairs.harness import POINTS, QUIET, ExperimentCluster, QuizClient
 from cluster.experiments.pairs.model import (
     AssertionResult,
+    ExperimentRecord,
+    ExperimentRun,
     Pair,
-    PairRecord,
-    PairRun,
     Progress,
     Variant,
 )
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
-from cluster.sim.cluster import SimulatedCluster, TimedAnswer
+from cluster.sim.cluster import SimulatedCluster, TimedResponse
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool
 from cluster.values.members import MemberState, NodeId
@@ -39,31 +39,31 @@ from cluster.values.members import MemberState, NodeId
 OVERLAY_TIMERS: Final = frozenset((PROMOTE, SHUFFLE))
 
 
-def play(current: Any) -> Callable[..., PairRecord]:
-    """Wrap the bound method `Pair.play` so that it forwards extra arguments to the experiment
+def play(current: Any) -> Callable[..., ExperimentRecord]:
+    """Wrap the bound method `Pair.run` so that it forwards extra arguments to the experiment
     function.
     """
     pair = current.__self__
     renames = RENAMED.get(pair.experiment.__module__, {}).get(pair.experiment.__name__, {})
 
     def wrapper(seed: int, progress: Progress | None = None, *args: Any, **kwargs: Any) -> Any:
-        def experiment(run: PairRun) -> Any:
+        def experiment(run: ExperimentRun) -> Any:
             return with_renames(pair.experiment, renames)(run, *args, **kwargs)
 
-        return replace(pair, experiment=experiment).play(seed, progress)
+        return replace(pair, experiment=experiment).run(seed, progress)
 
     return wrapper
 
 
 def play_overlay(seed: int, note: Any, peers: int = overlay_simulation.PEERS) -> Any:
-    run: Any = PairRun(seed)
-    run.note = note
+    run: Any = ExperimentRun(seed)
+    run.log_step = note
     return overlay_simulation.run_overlay_experiment(run, peers)
 
 
 def pair(current: type[Pair]) -> Any:
     def create(name: str, number: int, dont: str, do: str, play: Callable[..., Any]) -> Pair:
-        def experiment(run: PairRun) -> Any:
+        def experiment(run: ExperimentRun) -> Any:
             outcome = play(run.seed, run._progress)
             run.steps.extend(outcome.steps)
             return outcome
@@ -83,11 +83,11 @@ def check(
     of: int,
     of_what: str,
 ) -> AssertionResult:
-    return pair_record.check(text, (measured, relation, bound, unit), (of, of_what))
+    return pair_record.check_bound(text, (measured, relation, bound, unit), (of, of_what))
 
 
 def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> Any:
-    return replace(pair_cluster.room_call(room, body), again=again)
+    return replace(pair_cluster.build_room_call(room, body), again=again)
 
 
 def score(self: QuizClient, asks: list[tuple[str, str]]) -> int:
@@ -97,19 +97,19 @@ def score(self: QuizClient, asks: list[tuple[str, str]]) -> int:
     return (sum(self.acknowledged.values()) - before) // POINTS
 
 
-def shows(self: TimedAnswer, value: bytes) -> bool:
+def shows(self: TimedResponse, value: bytes) -> bool:
     return value.decode() in (self.values or ())
 
 
-def owned_by(stage: PairCluster, holder: str, rng: Random) -> Iterator[bytes]:
-    return stage.owned_keys(holder, rng)
+def owned_by(stage: ExperimentCluster, holder: str, rng: Random) -> Iterator[bytes]:
+    return stage.random_owned_keys(holder, rng)
 
 
 def compared_node(self: Any, name: str) -> Any:
     return SimulatedCluster(self.world).node(name)
 
 
-class Stage(PairCluster):
+class Stage(ExperimentCluster):
     """A simulated cluster that records the steps of an experiment in its own list."""
 
     def __init__(
@@ -126,14 +126,14 @@ class Stage(PairCluster):
         SimulatedCluster.__init__(self, world)
         if watcher is not None:
             world.watchers.append(watcher)
-        self.way, self._pair_run, self._began = way, PairRun(seed, progress), world.now
+        self.way, self._pair_run, self._began = way, ExperimentRun(seed, progress), world.now
         self.names, self.steps = self.expected, self._pair_run.steps
         self.progress = progress or (lambda _line: None)
         self.start_initial_nodes(size)
         self.wait_until_stable()
         self.log_step(f"{size} nodes, all agree")
 
-    nodes = PairCluster.running
+    nodes = ExperimentCluster.running_nodes
 
     @property
     def elapsed_us(self) -> int:
@@ -198,8 +198,8 @@ class Crew(WorkerPool[Any, ArchitectureResult]):
     def __init__(self, jobs: int) -> None:
         super().__init__(compare.FUNCTION, ArchitectureResult, [{}] * max(1, jobs))
 
-    def play(self, orders: Iterable[Any]) -> Iterator[Any]:  # pyrefly: ignore
-        return super().play(orders)
+    def run_all(self, orders: Iterable[Any]) -> Iterator[Any]:  # pyrefly: ignore
+        return super().run_all(orders)
 
 
 def mix_views(world: OverlaySimulation, periods: int = 3) -> None:

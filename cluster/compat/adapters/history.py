@@ -49,7 +49,7 @@ def ended(
 
 
 def waiting_to_write(self: LoadHistory) -> int | None:
-    return self.waiting_since(writes_only=True)
+    return self.oldest_pending_start(writes_only=True)
 
 
 def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:

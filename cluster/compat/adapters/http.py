@@ -23,7 +23,7 @@ async def handle_with_feeds(
     """
     context = ApiContext(backend)
     context._parts[TopicFeeds] = audience
-    route, rest = HttpApi(backend)._route(request.path)
+    route, rest = HttpApi(backend)._match_route_and_parameter(request.path)
     return await route.handler(request.method)(context, route.argument(backend, rest), request)
 
 

@@ -83,7 +83,7 @@ class Answers(_Listener, ResponseInvariant):
         self.check_key(key.decode(), versions, where)
 
     def unwritten(self) -> None:
-        self.check_all({})
+        self.check_final_state({})
 
 
 class Bounds(QueueLimitInvariant):
@@ -125,7 +125,7 @@ class Outcome(_OnKey, WriteSurvivalInvariant):
 
 class Judged(_OnHistory, HistoryInvariant):
     def judge(self, final: dict[bytes, Versions]) -> None:
-        self.check_all({key.decode(): versions for key, versions in final.items()})
+        self.check_final_state({key.decode(): versions for key, versions in final.items()})
 
 
 class Incidents(IncidentInvariant):

@@ -41,12 +41,12 @@ def drain_outbox(self: Outbox) -> list[Any]:
 
 
 def count_valid_votes(self: Any) -> int:
-    return len(self.nodes_that_voted_for_us()) + self.own_vote_counts
+    return len(self.nodes_that_voted_for_us()) + self.is_own_vote_valid
 
 
 def fence_message(self: Any, partition: int, key: bytes, versions: Any) -> str:
     """Return the error message for a write that a newer fencing token blocks, or an empty string."""
-    token = self.find_fence(partition, key, versions)
+    token = self.find_blocking_token(partition, key, versions)
     return format_fence_error(token, self._out.name) if token.number else ""
 
 
@@ -67,7 +67,7 @@ def homes_changed(self: Any) -> bool:
 
 
 def feed(self: Any, event: object) -> None:
-    self.feed(event)
+    self.handle_inputs(event)
 
 
 def arrived(self: Any, packet: Any, source: Any, size: int) -> None:

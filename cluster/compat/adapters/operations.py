@@ -272,8 +272,8 @@ def begin_op(
 
 def seen_by(self: KeyLog, key: bytes, versions: Versions) -> int:
     values = [decode_value(each.value) for each in versions.siblings if each.value is not None]
-    numbers = self.writes_that_produced(
-        decode_value(key), values, deleted=len(values) < len(versions.siblings)
+    numbers = self.find_write_numbers(
+        decode_value(key), values, saw_tombstone=len(values) < len(versions.siblings)
     )
     return _as_bits(self, decode_value(key), numbers)
 

@@ -65,7 +65,7 @@ def ask_room(current: Callable[..., None]) -> Callable[..., None]:
 
 
 def agreed(self: Any) -> bool:
-    return self._cluster.agreed()
+    return self._cluster.views_agree()
 
 
 def aftermath(current: Any) -> Any:

@@ -18,9 +18,9 @@ from typing import Any, BinaryIO, Final, Generic
 import msgspec
 
 from cluster.experiments.compare import simulated as compare
-from cluster.sim.interactive.commands import Play, Setup, WatchOrder
+from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.session import WatchSession
-from cluster.sim.trial import TrialOrder, execute_trial_order
+from cluster.sim.trial import TrialSpec, execute_trial_order
 from cluster.sim.workers import (
     ENDS_WITHIN_S,
     ROOT,
@@ -112,7 +112,7 @@ def serve(current: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def serve_trials() -> int:
-    return serve_lines(TrialOrder, execute_trial_order)
+    return serve_lines(TrialSpec, execute_trial_order)
 
 
 def serve_comparisons() -> int:
@@ -121,13 +121,13 @@ def serve_comparisons() -> int:
 
 def serve_frames(source: BinaryIO, sink: BinaryIO) -> int:
     """Run an interactive simulation. Return 2 if the first request isn't a `Setup`."""
-    decode, session = msgspec.msgpack.Decoder(WatchOrder).decode, None
+    decode, session = msgspec.msgpack.Decoder(SimCommand).decode, None
     while len(head := source.read(LENGTH_BYTES)) == LENGTH_BYTES:
         request = decode(source.read(int.from_bytes(head, "big")))
         if session is None:
             if not isinstance(request, Setup):
                 return 2
-            session, request = WatchSession(request), Play(0, 0)
+            session, request = WatchSession(request), AdvanceTime(0, 0)
             reduce_gc_frequency()
         body = msgspec.msgpack.encode(session.handle_command(request))
         sink.write(len(body).to_bytes(LENGTH_BYTES, "big") + body)

@@ -63,7 +63,7 @@ def expectation_job(expectation: Expectation, seed: int) -> ComparisonJob:
     return ComparisonJob(expectation.schedule, seed, expectation.architecture, lasting_us, load)
 
 
-def _check_loses_writes(result: ArchitectureResult) -> list[str]:
+def _unmet_data_loss_expectations(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
     if not result.measures.lost_count:
         problems.append("lost no acknowledged write")
@@ -72,7 +72,7 @@ def _check_loses_writes(result: ArchitectureResult) -> list[str]:
     return problems
 
 
-def _check_one_master_per_term(result: ArchitectureResult) -> list[str]:
+def _one_master_per_term_violations(result: ArchitectureResult) -> list[str]:
     problems = result_violations(result)
     if result.commit_terms < 2:
         problems.append(
@@ -81,7 +81,7 @@ def _check_one_master_per_term(result: ArchitectureResult) -> list[str]:
     return problems
 
 
-def _check_writes_on_all_nodes(result: ArchitectureResult) -> list[str]:
+def _writes_on_all_nodes_violations(result: ArchitectureResult) -> list[str]:
     nodes_without_writes = [counts.node for counts in result.asked if not counts.written]
     problems = result_violations(result)
     if len(result.asked) < 5 or nodes_without_writes:
@@ -91,7 +91,7 @@ def _check_writes_on_all_nodes(result: ArchitectureResult) -> list[str]:
     return problems
 
 
-def _check_unavailable_without_master(result: ArchitectureResult) -> list[str]:
+def _unmet_outage_expectations(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
     if result.during.ok:
         problems.append(f"served {result.during.ok} requests after its master was killed")
@@ -109,35 +109,35 @@ EXPECTATIONS: Final = (
         "failover",
         "has two masters and loses acknowledged writes",
         0.95,
-        _check_loses_writes,
+        _unmet_data_loss_expectations,
     ),
     Expectation(
         "split-2-3",
         "majority",
         "loses no writes, has one master per term, is linearizable",
         1.0,
-        _check_one_master_per_term,
+        _one_master_per_term_violations,
     ),
     Expectation(
         "split-2-3",
         "masterless",
         "loses no writes, accepts writes on every node, converges",
         1.0,
-        _check_writes_on_all_nodes,
+        _writes_on_all_nodes_violations,
     ),
     Expectation(
         "kill-master",
         "single",
         "is unavailable with four nodes alive",
         1.0,
-        _check_unavailable_without_master,
+        _unmet_outage_expectations,
     ),
     Expectation(
         "kill-master",
         "primary",
         "is unavailable with four nodes alive",
         1.0,
-        _check_unavailable_without_master,
+        _unmet_outage_expectations,
     ),
 )
 

@@ -16,9 +16,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.masters import clip_spans
-from cluster.api.client import Call
+from cluster.api.client import KeyRequest
 from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.config import SECOND, ArchitectureName
+from cluster.config import SECOND, ArchitectureName, DurationUs, TimeUs
 from cluster.effects import Response
 from cluster.experiments.compare.results import (
     ArchitectureResult,
@@ -61,7 +61,7 @@ from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
 from cluster.sim.clients.keys import live_values
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import Address, NodeId
 
@@ -118,7 +118,7 @@ class FactSubscriptions:
         while True:
             try:
                 async with HttpApiClient(lab.nodes.get(name).http_address) as client:
-                    async for facts in client.facts(since):
+                    async for facts in client.stream_facts(since):
                         for fact in facts:
                             since = (fact.epoch, fact.seq)
                             self.apply_fact(fact)
@@ -139,17 +139,17 @@ first.
 
 
 class ProcessNodes:
-    """Base class that implements `cluster.sim.clients.base.Nodes` with real processes and the system
+    """Base class that implements `cluster_name.sim.clients.base.Nodes` with real processes and the system
     clock.
     """
 
-    def __init__(self, cluster: str) -> None:
-        self._connections = NodeConnections(cluster, CLIENT_TIMEOUT_US / SECOND + SLACK_S)
+    def __init__(self, cluster_name: str) -> None:
+        self._connections = NodeConnections(cluster_name, CLIENT_TIMEOUT_US / SECOND + SLACK_S)
         self._timers: set[asyncio.TimerHandle] = set()
         self._tasks: set[asyncio.Task[None]] = set()
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         """The current time in microseconds since 1970."""
         return clock.now()
 
@@ -161,10 +161,10 @@ class ProcessNodes:
         """Return the address at which the node currently accepts client requests."""
         raise NotImplementedError
 
-    def at(self, due: int, action: Callable[[], None]) -> None:
+    def at(self, due: TimeUs, action: Callable[[], None]) -> None:
         self.after(due - self.now, action)
 
-    def after(self, delay: int, action: Callable[[], None]) -> None:
+    def after(self, delay: DurationUs, action: Callable[[], None]) -> None:
 
         def run_action() -> None:
             self._timers.discard(handle)
@@ -174,7 +174,7 @@ class ProcessNodes:
         handle = loop.call_later(max(0, delay) / SECOND, run_action)
         self._timers.add(handle)
 
-    def ask(self, name: str, request: Call, then: Callable[[Response | None], None]) -> None:
+    def ask(self, name: str, request: KeyRequest, then: Callable[[Response | None], None]) -> None:
 
         async def call_and_reply() -> None:
             then(await self.call(name, request))
@@ -183,7 +183,7 @@ class ProcessNodes:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def call(self, name: str, request: Call) -> Response:
+    async def call(self, name: str, request: KeyRequest) -> Response:
         return await self._connections.connection_to(NodeId(name), self.address(name)).call(request)
 
     async def close(self) -> None:
@@ -201,13 +201,13 @@ class LocalClusterNodes(ProcessNodes):
     the cluster's event timestamps.
     """
 
-    def __init__(self, lab: Lab, witness: LabFactEmitter) -> None:
+    def __init__(self, lab: Lab, emitter: LabFactEmitter) -> None:
         super().__init__(lab.cluster)
         self._lab = lab
-        self._lab_facts = witness
+        self._lab_facts = emitter
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return self._lab_facts.now()
 
     def takes(self, name: str) -> bool:
@@ -233,14 +233,12 @@ class RealProcessComparison:
     this machine.
     """
 
-    def __init__(self, order: ComparisonJob, schedule_plan: SchedulePlan | None = None) -> None:
-        self._job = order
-        self._plan = schedule_plan or plan_fault_schedule(
-            order.schedule, order.seed, order.lasting_us
-        )
+    def __init__(self, job: ComparisonJob, schedule_plan: SchedulePlan | None = None) -> None:
+        self._job = job
+        self._plan = schedule_plan or plan_fault_schedule(job.schedule, job.seed, job.lasting_us)
         self._subscriptions = FactSubscriptions()
         self._lab_facts = LabFactEmitter(self._subscriptions.apply_fact)
-        options = LabOptions(nodes=len(FOUNDERS), seed=order.seed, architecture=order.architecture)
+        options = LabOptions(nodes=len(FOUNDERS), seed=job.seed, architecture=job.architecture)
         self._lab = Lab(options, self._lab_facts)
         self._nodes = LocalClusterNodes(self._lab, self._lab_facts)
         self._names: list[str] = list(FOUNDERS)
@@ -323,7 +321,7 @@ class RealProcessComparison:
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
 
-    async def _run_fault_episode(self, start_us: int, episode: Episode) -> None:
+    async def _run_fault_episode(self, start_us: int, episode: TimedFault) -> None:
         await self._sleep_until(start_us + episode.at)
         await self._inject_fault(episode)
         since = self._nodes.now - start_us
@@ -337,7 +335,7 @@ class RealProcessComparison:
     async def _sleep_until(self, due_us: int) -> None:
         await asyncio.sleep(max(0, due_us - self._nodes.now) / SECOND)
 
-    async def _inject_fault(self, episode: Episode) -> None:
+    async def _inject_fault(self, episode: TimedFault) -> None:
         name, lab = NodeId(episode.subject), self._lab
         match episode.kind:
             case "kill":
@@ -347,7 +345,7 @@ class RealProcessComparison:
             case "leave":
                 await lab.leave(name)
             case "join":
-                await lab.add()
+                await lab.add_node()
                 self._names.append(name)
                 self._subscriptions.subscribe_to_node(lab, name)
             case "partition":
@@ -355,7 +353,7 @@ class RealProcessComparison:
             case other:
                 raise LabError(f"The fault {other!r} is not supported on real processes.")
 
-    async def _undo_fault(self, episode: Episode) -> None:
+    async def _undo_fault(self, episode: TimedFault) -> None:
         name, lab = NodeId(episode.subject), self._lab
         match episode.kind:
             case "pause":
@@ -367,7 +365,7 @@ class RealProcessComparison:
 
     # --- convergence and final reads -----------------------------------------------------------
 
-    async def _wait_for_convergence(self) -> int | None:
+    async def _wait_for_convergence(self) -> DurationUs | None:
         """Wait for the cluster to converge. Return the elapsed microseconds, or None on timeout."""
         began = self._nodes.now
         while self._nodes.now - began < SETTLED_WITHIN_US:

@@ -25,7 +25,7 @@ SCHEDULES: Final[tuple[ScheduleName, ...]] = get_args(ScheduleName)
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 """The architectures in historical order, which is also the order of the result rows."""
 BUCKET_US: Final = 250 * MS
-"""Length of one interval of `ArchitectureResult.strip`, in microseconds."""
+"""Length of one interval of `ArchitectureResult.outcome_timeline`, in microseconds."""
 YesOrNo = Literal["yes", "no", "undecided"]
 Progress = Callable[[int, int, str], None]
 """Progress callback that receives the completed count, the total count and a label for the current
@@ -119,12 +119,12 @@ class ArchitectureResult(Struct, frozen=True):
     """
 
     @property
-    def strip(self) -> tuple[OutcomeCounts, ...]:
+    def outcome_timeline(self) -> tuple[OutcomeCounts, ...]:
         """The counts of client operations by outcome, with one entry per time interval of the run."""
         return self.measures.buckets
 
     @property
-    def moved_share(self) -> float:
+    def moved_fraction(self) -> float:
         """Fraction of all partition replicas that moved. It can exceed 1 if replicas moved
         repeatedly.
         """
@@ -204,7 +204,7 @@ HANDOVER_OVERLAP_US: Final = 50 * MS
 """Overlap between two masters, in microseconds, below which it counts as a normal handover."""
 
 
-def percent(fraction: float) -> str:
+def format_percent(fraction: float) -> str:
     """Format a fraction as a percentage. Only exactly 0 and 1 appear as 0 % and 100 %, so 0.9999
     becomes "99.9 %".
     """

@@ -26,12 +26,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.compare.results import ScheduleEvent, ScheduleName
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.clients.base import Nodes
 from cluster.sim.clients.keys import KeyClients, KeyOperation
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.simulator import RandomStreams
 from cluster.values.faults import LastingFault
 from cluster.values.members import NodeId
@@ -69,7 +69,7 @@ class SchedulePlan(Struct, frozen=True):
     name: ScheduleName
     seed: int
     lasting_us: int
-    episodes: tuple[Episode, ...]
+    episodes: tuple[TimedFault, ...]
     fault_period_us: tuple[int, int]
     """Start of the first fault episode and end of the last one."""
     marks: tuple[ScheduleEvent, ...]
@@ -126,11 +126,11 @@ def retarget_plan_to_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
 
 def _generate_episodes(
     name: ScheduleName, rng: Random, start_us: int, end_us: int
-) -> tuple[Episode, ...]:
+) -> tuple[TimedFault, ...]:
     def single_episode(
         kind: LastingFault, subject: str, duration_us: int, *peers: str
-    ) -> tuple[Episode, ...]:
-        return (Episode(1, kind, start_us, duration_us, subject, peers),)
+    ) -> tuple[TimedFault, ...]:
+        return (TimedFault(1, kind, start_us, duration_us, subject, peers),)
 
     match name:
         case "kill-one":  # The node usually restarts before it is removed from the ring.
@@ -147,7 +147,7 @@ def _generate_episodes(
             return _churn_episodes(rng, start_us, end_us)
 
 
-def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[Episode, ...]:
+def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[TimedFault, ...]:
     """Return six non-overlapping faults in random order, two of which target the master.
 
     n5 never has a fault, so that it can observe the ring changes.
@@ -164,26 +164,30 @@ def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[Episode, .
     rng.shuffle(faults)
     faults.insert(rng.randrange(len(faults)), ("join", NEWCOMER))
     slot_us = (end_us - start_us) // len(faults)
-    episodes: list[Episode] = []
+    episodes: list[TimedFault] = []
     for index, (kind, subject) in enumerate(faults):
         duration_us = slot_us * rng.randint(55, 75) // 100
         if kind == "join":
             duration_us = PERMANENT_US
-        episodes.append(Episode(index + 1, kind, start_us + index * slot_us, duration_us, subject))
+        episodes.append(
+            TimedFault(index + 1, kind, start_us + index * slot_us, duration_us, subject)
+        )
     return tuple(episodes)
 
 
-def _schedule_events(episodes: tuple[Episode, ...], duration_us: int) -> tuple[ScheduleEvent, ...]:
+def _schedule_events(
+    episodes: tuple[TimedFault, ...], duration_us: int
+) -> tuple[ScheduleEvent, ...]:
     marks: list[ScheduleEvent] = []
     for episode in episodes:
-        start_label, end_label = _episode_labels(episode)
+        start_label, end_label = _start_and_end_labels(episode)
         marks.append(ScheduleEvent(episode.at, start_label, harm=True))
         if episode.ends_at_us < duration_us:
             marks.append(ScheduleEvent(episode.ends_at_us, end_label, harm=False))
     return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
 
-def _episode_labels(episode: Episode) -> tuple[str, str]:
+def _start_and_end_labels(episode: TimedFault) -> tuple[str, str]:
     """Return the display labels for the start and the end of a fault."""
     name = episode.subject
     match episode.kind:
@@ -292,7 +296,7 @@ class ScheduledClients(KeyClients):
             self.nodes.at(self._began + planned.at, partial(self._start_request, planned))
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         """Microseconds since the clients started."""
         return self.nodes.now - self._began
 
@@ -327,10 +331,10 @@ class ScheduledClients(KeyClients):
                 client, "write", planned.key, self.now, read=read.read
             )
             request = PutRequest(planned.key.encode(), op.value.encode(), "text/plain", op.context)
-            self.attempt(op, request, rng, finish_request)
+            self.send_with_retries(op, request, rng, finish_request)
 
         read = self.history.begin_operation(client, "read", planned.key, self.now)
-        self.attempt(read, GetRequest(planned.key.encode()), rng, write_after_read)
+        self.send_with_retries(read, GetRequest(planned.key.encode()), rng, write_after_read)
 
     # --- one operation -------------------------------------------------------------------------
 
@@ -343,8 +347,8 @@ class ScheduledClients(KeyClients):
         candidates = responsive or accepting
         return candidates[rng.randrange(len(candidates))] if candidates else ""
 
-    def on_timeout(self, name: str) -> None:
-        self._avoid_until[name] = self.nodes.now + AVOID_NODE_US
+    def on_timeout(self, node: str) -> None:
+        self._avoid_until[node] = self.nodes.now + AVOID_NODE_US
 
     def give_up(self, operation: KeyOperation) -> None:
         """Record that the client stopped waiting for an operation. A read is recorded as failed. A

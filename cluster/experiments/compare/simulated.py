@@ -21,8 +21,17 @@ from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.history import RunHistory
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, clip_spans
-from cluster.analysis.measures import KeyMoves, compute_run_metrics, count_moves
-from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
+from cluster.analysis.measures import KeyMoves, compute_run_metrics, count_replica_moves
+from cluster.config import (
+    DEMO,
+    MS,
+    SECOND,
+    ArchitectureConfig,
+    ArchitectureName,
+    DurationUs,
+    ObserveConfig,
+    TimeUs,
+)
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
     BUCKET_US,
@@ -73,7 +82,7 @@ def create_master_history(architecture: ArchitectureConfig) -> MasterHistory:
     return MasterHistory(fixed_master(architecture) if fixed else NOBODY)
 
 
-def discarded_writes_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
+def discarded_writes_since(masters: MasterHistory, since: TimeUs) -> tuple[DiscardedWrites, ...]:
     """Return the reports of writes that a master discarded. The timestamps are shifted so that the
     time `since` becomes 1.
     """
@@ -85,22 +94,22 @@ class ReplicaMoveCounter:
     hash ring changes that a single node reports.
     """
 
-    def __init__(self, witness: str, table: RingTable) -> None:
-        self._witness = NodeId(witness)
+    def __init__(self, observer_name: str, table: RingTable) -> None:
+        self._witness = NodeId(observer_name)
         self.first = self.last = _partition_owners(table)
         self._steps: list[KeyMoves] = []
 
     def apply_fact(self, fact: Fact) -> None:
         if isinstance(fact.payload, RingChanged) and fact.node == self._witness:
             before, self.last = self.last, _partition_owners(fact.payload.ring)
-            self._steps.append(count_moves(before, self.last))
+            self._steps.append(count_replica_moves(before, self.last))
 
     def total_moves(self) -> KeyMoves:
         """Return the total number of replicas moved by all ring changes, together with the number
         of replicas in the latest ring.
         """
         return replace(
-            count_moves(self.last, self.last),
+            count_replica_moves(self.last, self.last),
             keys_moved=sum(step.keys_moved for step in self._steps),
             replicas_moved=sum(step.replicas_moved for step in self._steps),
             avoidable_moves=sum(step.avoidable_moves for step in self._steps),
@@ -150,7 +159,7 @@ class ComparedCluster:
     def start_initial_nodes(self) -> None:
         """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
         self.faults.start_initial_nodes(list(FOUNDERS))
-        if not self.world.until(self.is_stable, FORMED_WITHIN_US):
+        if not self.world.run_until(self.is_stable, FORMED_WITHIN_US):
             kind = self.architecture.kind
             raise NotFormedError(
                 f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
@@ -161,7 +170,7 @@ class ComparedCluster:
     @property
     def master(self) -> NodeId:
         """The current master, according to the first running node."""
-        return self.cluster.running()[0].policy.rule().master
+        return self.cluster.running_nodes()[0].policy.rule().master
 
     def is_stable(self) -> bool:
         """Return whether the cluster is stable. All nodes must agree on the members, the hash ring
@@ -169,12 +178,12 @@ class ComparedCluster:
         """
         cluster = self.cluster
         return (
-            cluster.settled()
+            cluster.has_converged()
             and cluster.has_one_master()
-            and not any(node.hints.counts_by_target() for node in cluster.running())
+            and not any(node.hints.counts_by_target() for node in cluster.running_nodes())
         )
 
-    def wait_for_convergence(self, keys: list[str]) -> int | None:
+    def wait_for_convergence(self, keys: list[str]) -> DurationUs | None:
         """Wait until the nodes agree and all replicas of `keys` are equal.
 
         Return the elapsed time in microseconds, or None on timeout.
@@ -196,7 +205,7 @@ class ComparedCluster:
         result.
         """
         final: dict[str, tuple[str, ...]] = {}
-        names = [node.name for node in self.cluster.running()]
+        names = [node.name for node in self.cluster.running_nodes()]
         for attempt in range(TRIES):
             missing = [key for key in keys if key not in final]
             requests = [
@@ -242,17 +251,17 @@ class ComparedRun(Struct, frozen=True):
     discards: tuple[DiscardedWrites, ...]
 
 
-def simulate_and_evaluate(order: ComparisonJob) -> ArchitectureResult:
+def simulate_and_evaluate(job: ComparisonJob) -> ArchitectureResult:
     """Run one simulation and return its evaluated result."""
-    return evaluate_run(order.architecture, run_simulation(order))
+    return evaluate_run(job.architecture, run_simulation(job))
 
 
-def run_simulation(order: ComparisonJob) -> ComparedRun:
+def run_simulation(job: ComparisonJob) -> ComparedRun:
     """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
     form.
     """
     compared = ComparedCluster(
-        order.architecture, plan_fault_schedule(order.schedule, order.seed, order.lasting_us)
+        job.architecture, plan_fault_schedule(job.schedule, job.seed, job.lasting_us)
     )
     world = compared.world
     masters = create_master_history(compared.architecture)
@@ -260,10 +269,10 @@ def run_simulation(order: ComparisonJob) -> ComparedRun:
     compared.start_initial_nodes()
     plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
-    rng = RandomStreams(order.seed).stream("wishes")
-    requests = planned_requests(rng, order.load, plan.lasting_us)
+    rng = RandomStreams(job.seed).stream("wishes")
+    requests = planned_requests(rng, job.load, plan.lasting_us)
     keys = sorted({planned.key for planned in requests})
-    clients = ScheduledClients(world, compared.faults.expected, requests, order.load)
+    clients = ScheduledClients(world, compared.faults.expected, requests, job.load)
     moves = ReplicaMoveCounter(
         plan.witness, compared.cluster.node(plan.witness).placement.ring_table()
     )
@@ -278,7 +287,7 @@ def run_simulation(order: ComparisonJob) -> ComparedRun:
     settled = compared.wait_for_convergence(keys)
     final = compared.read_final_values(keys)
     spans = clip_spans(masters.spans, began, until)
-    history = build_run_history(order, plan, clients, spans, moves, final)
+    history = build_run_history(job, plan, clients, spans, moves, final)
     discards = discarded_writes_since(masters, began)
     commits = tuple(clients.commits)
     return ComparedRun(plan, master, history, commits, settled, messages, moves, discards)
@@ -335,7 +344,7 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
         discards=run.discards,
         commit_terms=len(terms),
         split_terms=tuple(sorted(term for term, masters in terms.items() if len(masters) > 1)),
-        single=check_hot_keys(history),
+        single=check_hot_keys_linearizable(history),
         settled_us=run.settled_us,
         verdict="",
         messages=run.messages,
@@ -354,7 +363,7 @@ def masters_by_term(commits: Iterable[CommittedVersion]) -> dict[int, set[str]]:
     return masters
 
 
-def check_hot_keys(history: RunHistory) -> RegisterVerdict:
+def check_hot_keys_linearizable(history: RunHistory) -> RegisterVerdict:
     """Check that the operations on the most contended keys are linearizable. The values that were
     read at the end of the run are part of the check.
     """
@@ -417,7 +426,7 @@ def compare_all(
     on_progress(0, len(all_jobs), "")
     envs = [{}] * max(1, min(jobs, len(all_jobs)))
     with WorkerPool[ComparisonJob, ArchitectureResult](FUNCTION, ArchitectureResult, envs) as pool:
-        for job, row in pool.play(all_jobs):
+        for job, row in pool.run_all(all_jobs):
             rows[job] = row
             on_progress(len(rows), len(all_jobs), f"{job.schedule}: {job.architecture}")
             while yielded < len(schedules):

@@ -7,7 +7,7 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     NodeRequestCounts,
     format_duration,
-    percent,
+    format_percent,
 )
 from cluster.experiments.compare.schedules import SchedulePlan
 
@@ -21,7 +21,7 @@ def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
     parts = [*_describe_losses(result), _describe_availability(result, plan)]
     parts += _describe_anomalies(result)
     if result.moved.replicas_moved:
-        parts.append(f"moved {percent(result.moved_share)} of all replicas")
+        parts.append(f"moved {format_percent(result.moved_fraction)} of all replicas")
     if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
     if result.settled_us is None:
@@ -73,15 +73,17 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
         alive = sum(1 for counts in result.asked if counts.tried)
         return f"served no requests for {span} with {alive} nodes alive"
     unserved = [counts.node for counts in result.asked if counts.tried and not counts.ok]
-    description = f"served {percent(share)} during the {span} fault"
+    description = f"served {format_percent(share)} during the {span} fault"
     if unserved:
         description += f", none on {' '.join(unserved)}"
-    elif plan.name == "split-2-3" and writes_on_both_sides(result.asked, plan):
+    elif plan.name == "split-2-3" and both_sides_accepted_writes(result.asked, plan):
         description += ", wrote on both sides"
     return description
 
 
-def writes_on_both_sides(node_counts: tuple[NodeRequestCounts, ...], plan: SchedulePlan) -> bool:
+def both_sides_accepted_writes(
+    node_counts: tuple[NodeRequestCounts, ...], plan: SchedulePlan
+) -> bool:
     """Return whether nodes on both sides of the network partition acknowledged writes during the
     partition.
     """

@@ -6,9 +6,9 @@ from typing import Final
 
 from cluster.config import PlumtreeConfig
 from cluster.experiments.overlay.messages import (
+    BroadcastId,
     BroadcastMessage,
     DeliverBroadcast,
-    Dot,
     DuplicateBroadcast,
     EagerPush,
     FloodCopy,
@@ -48,14 +48,14 @@ class Plumtree:
         """Neighbours that receive full broadcasts. These links form the tree."""
         self.lazy: dict[PeerId, None] = {}
         """Neighbours that receive only announcements."""
-        self._cache: dict[Dot, EagerPush] = {}
+        self._cache: dict[BroadcastId, EagerPush] = {}
         """Cache of recent broadcasts in the form in which they arrived, oldest first."""
-        self._seen: dict[Dot, None] = {}
-        self._missing: dict[Dot, list[PeerId]] = {}
+        self._seen: dict[BroadcastId, None] = {}
+        self._missing: dict[BroadcastId, list[PeerId]] = {}
         """For each announced but missing broadcast, the announcers that haven't been asked for it
         yet.
         """
-        self._unannounced: dict[PeerId, list[Dot]] = {}
+        self._unannounced: dict[PeerId, list[BroadcastId]] = {}
         """Broadcasts that have yet to be announced to each lazy neighbour."""
         self._announcing = False
         self._published_count = 0
@@ -86,13 +86,13 @@ class Plumtree:
 
     # --- broadcasts ------------------------------------------------------------------------------
 
-    def next_dot(self) -> Dot:
+    def next_broadcast_id(self) -> BroadcastId:
         """Return the identifier for this peer's next broadcast."""
-        return Dot(self.name, self._published_count + 1)
+        return BroadcastId(self.name, self._published_count + 1)
 
     def publish(self, broadcast: BroadcastMessage, now: int) -> list[TreeEffect]:
-        """Publish this peer's own broadcast, whose identifier must come from `next_dot`."""
-        assert broadcast.dot == self.next_dot()
+        """Publish this peer's own broadcast, whose identifier must come from `next_broadcast_id`."""
+        assert broadcast.dot == self.next_broadcast_id()
         self._now = now
         self._published_count += 1
         self._accept_broadcast(EagerPush(broadcast, 0), self.name)
@@ -124,7 +124,7 @@ class Plumtree:
             self._request_missing_broadcast(dot)
         return self._take_effects()
 
-    def _on_gossip(self, message: EagerPush, dot: Dot, sender: PeerId) -> None:
+    def _on_gossip(self, message: EagerPush, dot: BroadcastId, sender: PeerId) -> None:
         if dot in self._seen:
             self._effects.append(DuplicateBroadcast(dot, sender))
             # Prune the link even if this copy was requested, because a duplicate implies a
@@ -183,7 +183,7 @@ class Plumtree:
         for peer, dots in unannounced.items():
             self._send(peer, IHave(tuple(dots)))
 
-    def _on_announced(self, dot: Dot, sender: PeerId) -> None:
+    def _on_announced(self, dot: BroadcastId, sender: PeerId) -> None:
         if dot in self._seen:
             return
         announcers = self._missing.get(dot)
@@ -195,7 +195,7 @@ class Plumtree:
         if sender not in announcers and len(announcers) < self._config.announcers_max:
             announcers.append(sender)
 
-    def _request_missing_broadcast(self, dot: Dot) -> None:
+    def _request_missing_broadcast(self, dot: BroadcastId) -> None:
         """Request a broadcast that was announced but has not arrived. The request goes to the first
         peer that announced it. If that peer doesn't deliver in time, a timer tries the next one.
         """
@@ -229,11 +229,13 @@ class Flooding:
     itself.
     """
 
-    def __init__(self, name: PeerId, config: PlumtreeConfig, *, relays: bool = True) -> None:
+    def __init__(
+        self, name: PeerId, config: PlumtreeConfig, *, forward_received: bool = True
+    ) -> None:
         self.name = name
-        self._relays = relays
+        self._relays = forward_received
         self._seen_max = config.seen_max
-        self._seen: dict[Dot, None] = {}
+        self._seen: dict[BroadcastId, None] = {}
 
     def publish(self, broadcast: BroadcastMessage, neighbours: list[PeerId]) -> list[TreeEffect]:
         """Send this peer's own broadcast to all neighbours, and deliver it locally."""
@@ -257,7 +259,7 @@ class Flooding:
             effects += [SendToPeer(peer, onward) for peer in neighbours if peer != sender]
         return [*effects, DeliverBroadcast(message.broadcast, sender, message.hops)]
 
-    def _mark_seen(self, dot: Dot) -> None:
+    def _mark_seen(self, dot: BroadcastId) -> None:
         self._seen[dot] = None
         if len(self._seen) > self._seen_max:
             del self._seen[next(iter(self._seen))]

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import Literal
 
 from cluster.config import CausalConfig
-from cluster.experiments.overlay.messages import BroadcastMessage, Dot, PeerId
+from cluster.experiments.overlay.messages import BroadcastId, BroadcastMessage, PeerId
 
-Refused = Literal["full", "known", "long", "stranger"]
+RejectionReason = Literal["full", "known", "long", "stranger"]
 """Reason for rejecting a broadcast: the queue is full ("full"), it is a duplicate ("known"), it has
 too many dependencies ("long"), or there are too many authors ("stranger").
 """
@@ -31,22 +31,22 @@ class CausalDeliveryBuffer:
     """
 
     def __init__(
-        self, name: PeerId, config: CausalConfig, delivered: Mapping[PeerId, int] | None = None
+        self, name: PeerId, config: CausalConfig, last_delivered: Mapping[PeerId, int] | None = None
     ) -> None:
-        """Create the buffer. A peer that joins late passes `delivered`, which maps each author to the
+        """Create the buffer. A peer that joins late passes `last_delivered`, which maps each author to the
         sequence number of its last delivered broadcast.
         """
         self.name = name
         self._config = config
-        self._delivered: dict[PeerId, int] = dict(delivered or {})
+        self._delivered: dict[PeerId, int] = dict(last_delivered or {})
         """Sequence number of the last delivered broadcast of each author."""
         self._frontier: dict[PeerId, int] = {}
         """Direct dependencies of the next local broadcast. There is at most one per author, because
         an author's broadcasts depend on each other.
         """
-        self._waiting: dict[Dot, tuple[BroadcastMessage, int]] = {}
+        self._waiting: dict[BroadcastId, tuple[BroadcastMessage, int]] = {}
         """Broadcasts that arrived early, each with its number of missing dependencies."""
-        self._dependents: dict[Dot, list[Dot]] = {}
+        self._dependents: dict[BroadcastId, list[BroadcastId]] = {}
         """For each missing dependency, the broadcasts that are waiting for it."""
         self.refused = 0
         """Number of broadcasts that were rejected because of a limit. The sender must send them
@@ -60,20 +60,20 @@ class CausalDeliveryBuffer:
         """Number of broadcasts that are currently waiting for a dependency."""
         return len(self._waiting)
 
-    def create_broadcast(self, dot: Dot, body: bytes) -> BroadcastMessage | None:
+    def create_broadcast(self, dot: BroadcastId, body: bytes) -> BroadcastMessage | None:
         """Create a local broadcast and mark it as delivered. Return None if it has too many
         dependencies.
         """
-        assert dot == Dot(self.name, self._delivered.get(self.name, 0) + 1)
+        assert dot == BroadcastId(self.name, self._delivered.get(self.name, 0) + 1)
         if len(self._frontier) > self._config.after_max:
             return None
         broadcast = BroadcastMessage(
-            dot, tuple(Dot(*entry) for entry in self._frontier.items()), body
+            dot, tuple(BroadcastId(*entry) for entry in self._frontier.items()), body
         )
         self._mark_delivered(broadcast)
         return broadcast
 
-    def receive(self, broadcast: BroadcastMessage) -> list[BroadcastMessage] | Refused:
+    def receive(self, broadcast: BroadcastMessage) -> list[BroadcastMessage] | RejectionReason:
         """Accept a broadcast, and return all broadcasts that are now deliverable, in causal order.
 
         If the broadcast is rejected, return the reason instead.
@@ -102,14 +102,14 @@ class CausalDeliveryBuffer:
             return []
         return self._deliver_ready_broadcasts(broadcast)
 
-    def _dependencies(self, broadcast: BroadcastMessage) -> dict[Dot, None]:
+    def _dependencies(self, broadcast: BroadcastMessage) -> dict[BroadcastId, None]:
         """Return the broadcasts that must be delivered before this one. These are the dependencies
         that it lists, and the previous broadcast from the same author.
         """
         author, number = broadcast.dot
         dependencies = dict.fromkeys(broadcast.after)
         if number > 1:
-            dependencies[Dot(author, number - 1)] = None
+            dependencies[BroadcastId(author, number - 1)] = None
         return dependencies
 
     def _deliver_ready_broadcasts(self, broadcast: BroadcastMessage) -> list[BroadcastMessage]:

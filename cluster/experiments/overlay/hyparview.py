@@ -143,9 +143,9 @@ class PartialView:
     # --- joining ------------------------------------------------------------------------------
 
     def _join(self, contact: PeerId) -> None:
-        self._send(contact, JoinOverlay(self._register_link_request(contact)))
+        self._send(contact, JoinOverlay(self._new_link_request_id(contact)))
 
-    def _register_link_request(self, peer: PeerId) -> int:
+    def _new_link_request_id(self, peer: PeerId) -> int:
         self._request_number += 1
         self._pending_requests[peer] = (
             self._request_number,
@@ -170,7 +170,7 @@ class PartialView:
         if hops <= 0 or not onward:
             if newcomer not in self.active and newcomer not in self._pending_requests:
                 self._send(
-                    newcomer, RequestLink(self._register_link_request(newcomer), high_priority=True)
+                    newcomer, RequestLink(self._new_link_request_id(newcomer), high_priority=True)
                 )
             return
         if hops == self._config.passive_walk:
@@ -242,7 +242,7 @@ class PartialView:
         if candidates:
             peer = self._rng.choice(candidates)
             self._send(
-                peer, RequestLink(self._register_link_request(peer), high_priority=not self.active)
+                peer, RequestLink(self._new_link_request_id(peer), high_priority=not self.active)
             )
 
     # --- passive view -------------------------------------------------------------------------
@@ -256,11 +256,11 @@ class PartialView:
         self.passive[peer] = None
 
     def _merge_passive(self, names: tuple[PeerId, ...], evict_first: tuple[PeerId, ...]) -> None:
-        for name in names[: self._names_max]:
+        for name in names[: self._shuffle_size_max]:
             self._add_passive(name, evict_first)
 
     @property
-    def _names_max(self) -> int:
+    def _shuffle_size_max(self) -> int:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
     def _start_peer_shuffle(self) -> None:
@@ -285,7 +285,9 @@ class PartialView:
         if hops > 0 and onward:
             self._send(self._rng.choice(onward), Shuffle(origin, hops - 1, names))
         elif origin != self.name:
-            reply_names = tuple(self._sample(list(self.passive), min(len(names), self._names_max)))
+            reply_names = tuple(
+                self._sample(list(self.passive), min(len(names), self._shuffle_size_max))
+            )
             self._send(origin, ShuffleReply(reply_names))
             self._merge_passive(names, reply_names)
 

@@ -9,7 +9,7 @@ from msgspec import Struct
 PeerId = NewType("PeerId", str)
 
 
-class Dot(NamedTuple):
+class BroadcastId(NamedTuple):
     """The identifier of a broadcast: its author, and the author's sequence number starting at 1."""
 
     author: PeerId
@@ -17,8 +17,8 @@ class Dot(NamedTuple):
 
 
 class BroadcastMessage(Struct, frozen=True, array_like=True):
-    dot: Dot
-    after: tuple[Dot, ...] = ()
+    dot: BroadcastId
+    after: tuple[BroadcastId, ...] = ()
     """The broadcasts on which this one directly depends (see `CausalOrder`)."""
     body: bytes = b""
 
@@ -113,7 +113,7 @@ class IHave(Struct, frozen=True, array_like=True, tag=10):
     `Graft` if an announced broadcast doesn't arrive in time.
     """
 
-    dots: tuple[Dot, ...]
+    dots: tuple[BroadcastId, ...]
 
 
 class Graft(Struct, frozen=True, array_like=True, tag=11):
@@ -122,7 +122,7 @@ class Graft(Struct, frozen=True, array_like=True, tag=11):
     The recipient replies with `EagerPush` if it still has the broadcast cached.
     """
 
-    dot: Dot
+    dot: BroadcastId
 
 
 class Prune(Struct, frozen=True, array_like=True, tag=12):
@@ -151,7 +151,7 @@ ViewMessage = (
 TreeMessage = EagerPush | IHave | Graft | Prune
 OverlayMessage = ViewMessage | TreeMessage | FloodCopy
 
-OverlayTimer = tuple[str, Dot | None]
+OverlayTimer = tuple[str, BroadcastId | None]
 """A timer's kind, and the broadcast that it refers to, if any."""
 
 
@@ -203,7 +203,7 @@ class DuplicateBroadcast(Struct, frozen=True):
     counted to measure wasted traffic.
     """
 
-    dot: Dot
+    dot: BroadcastId
     sender: PeerId
 
 

@@ -9,8 +9,8 @@ from cluster.config import HyParViewConfig, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding, Plumtree
 from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
 from cluster.experiments.overlay.messages import (
+    BroadcastId,
     BroadcastMessage,
-    Dot,
     EagerPush,
     FloodCopy,
     Graft,
@@ -45,9 +45,9 @@ class OverlayPeer:
         """Start the peer, and join the overlay through one of the contacts."""
         return self._apply_view_effects(self.view.start(contacts, now), now)
 
-    def next_dot(self) -> Dot:
+    def next_broadcast_id(self) -> BroadcastId:
         """Return the identifier for this peer's next tree broadcast."""
-        return self.tree.next_dot()
+        return self.tree.next_broadcast_id()
 
     def publish(self, broadcast: BroadcastMessage, now: int) -> list[OverlayEffect]:
         """Send a broadcast along the tree."""

@@ -8,7 +8,12 @@ from msgspec import Struct
 
 from cluster.config import MS, SECOND, CausalConfig
 from cluster.experiments.overlay.causal_order import CausalDeliveryBuffer
-from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
+from cluster.experiments.overlay.messages import (
+    BroadcastId,
+    DeliverBroadcast,
+    DuplicateBroadcast,
+    PeerId,
+)
 from cluster.experiments.overlay.world import OverlaySimulation
 
 QUESTIONS: Final = 12
@@ -44,20 +49,22 @@ class CausalOrderExperiment:
     """An experiment that counts how often a peer reads an answer before its question.
 
     Random peers broadcast questions, and other peers answer as soon as they read them. Peers read
-    broadcasts in causal order if `ordered` is true, and in order of arrival otherwise.
+    broadcasts in causal order if `causal_delivery` is true, and in order of arrival otherwise.
     """
 
-    def __init__(self, world: OverlaySimulation, *, ordered: bool) -> None:
+    def __init__(self, world: OverlaySimulation, *, causal_delivery: bool) -> None:
         self._world = world
-        self._ordered = ordered
-        delivered = {n: last for n, p in world.peers.items() if (last := p.next_dot().number - 1)}
+        self._ordered = causal_delivery
+        delivered = {
+            n: last for n, p in world.peers.items() if (last := p.next_broadcast_id().number - 1)
+        }
         self._causal_buffers = {
             name: CausalDeliveryBuffer(name, CausalConfig(), delivered) for name in world.peers
         }
-        self._read: dict[PeerId, set[Dot]] = {name: set() for name in world.peers}
-        self._answerers: dict[Dot, tuple[PeerId, ...]] = {}
+        self._read: dict[PeerId, set[BroadcastId]] = {name: set() for name in world.peers}
+        self._answerers: dict[BroadcastId, tuple[PeerId, ...]] = {}
         """The peers that will answer each question."""
-        self._answers: dict[Dot, Dot] = {}
+        self._answers: dict[BroadcastId, BroadcastId] = {}
         """The question that each answer belongs to."""
         self._counts = CausalOrderResult()
 
@@ -80,9 +87,9 @@ class CausalOrderExperiment:
         count.refused = sum(buffer.refused for buffer in self._causal_buffers.values())
         return count
 
-    def _publish_broadcast(self, author: PeerId, body: bytes) -> Dot:
+    def _publish_broadcast(self, author: PeerId, body: bytes) -> BroadcastId:
         broadcast = self._causal_buffers[author].create_broadcast(
-            self._world.peers[author].next_dot(), body
+            self._world.peers[author].next_broadcast_id(), body
         )
         assert broadcast is not None, "a broadcast exceeded the limit on dependencies"
         self._read[author].add(broadcast.dot)
@@ -102,7 +109,7 @@ class CausalOrderExperiment:
             for ready in deliverable:
                 self._on_read(peer, ready.dot)
 
-    def _on_read(self, peer: PeerId, dot: Dot) -> None:
+    def _on_read(self, peer: PeerId, dot: BroadcastId) -> None:
         read = self._read[peer]
         read.add(dot)
         question = self._answers.get(dot)

@@ -14,9 +14,9 @@ from msgspec import Struct
 from cluster.config import MS, SECOND, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding
 from cluster.experiments.overlay.messages import (
+    BroadcastId,
     BroadcastMessage,
     DeliverBroadcast,
-    Dot,
     FloodCopy,
     PeerId,
     SendToPeer,
@@ -24,7 +24,7 @@ from cluster.experiments.overlay.messages import (
 from cluster.experiments.overlay.questions import CausalOrderExperiment, CausalOrderResult
 from cluster.experiments.overlay.traces import BroadcastRecorder, BroadcastTrace
 from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlaySimulation
-from cluster.experiments.pairs.model import PairRun, Variant
+from cluster.experiments.pairs.model import ExperimentRun, Variant
 
 PEERS: Final = 1_000
 SETTLE_US: Final = 30 * SECOND
@@ -76,20 +76,20 @@ class OverlayRun(Struct, frozen=True):
     by_cause: CausalOrderResult
 
 
-def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
+def run_overlay_experiment(run: ExperimentRun, peers: int = PEERS) -> OverlayRun:
     """Run the overlay experiment, which measures a full mesh, flooding, tree broadcast, recovery
     from failures and causal ordering.
     """
     mesh = _measure_full_mesh(peers)
-    run.note("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
-    run.note("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
+    run.log_step("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
+    run.log_step("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
     world = OverlaySimulation(run.seed)
     recorder = BroadcastRecorder(world)
     rng = world.random.stream("authors")
     source = PeerId("p0000")
 
     def log_step(variant: Variant, text: str) -> None:
-        run.note(variant, world.now, text)
+        run.log_step(variant, world.now, text)
 
     world.add_peers(peers)
     log_step("right", f"{peers:,} peers have joined, one every 5 ms")
@@ -135,9 +135,9 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     log_step("right", f"{MEASURED_BROADCASTS} more broadcasts from different peers are measured")
 
     world.air = REORDERING
-    by_arrival = CausalOrderExperiment(world, ordered=False).run()
+    by_arrival = CausalOrderExperiment(world, causal_delivery=False).run()
     log_step("wrong", "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)")
-    by_cause = CausalOrderExperiment(world, ordered=True).run()
+    by_cause = CausalOrderExperiment(world, causal_delivery=True).run()
     log_step("right", "messages are delivered in causal order over the same links")
     world.air = EVEN_DELAYS
     return OverlayRun(
@@ -156,12 +156,12 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     )
 
 
-def record_broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
+def record_broadcast_traces(seed: int, peer_count: int = PEERS) -> tuple[BroadcastTrace, ...]:
     """Run the overlay experiment, and return traces of how four broadcasts spread. The first
     broadcast uses flooding. The others use the broadcast tree before, during and after the failure
     of many peers.
     """
-    result = run_overlay_experiment(PairRun(seed), peers)
+    result = run_overlay_experiment(ExperimentRun(seed), peer_count)
     return result.flood, result.healthy, result.during_failure, result.after_repair
 
 
@@ -174,13 +174,13 @@ def _trace_broadcast(
     return recorder.finish(title)
 
 
-def _measure_full_mesh(peers: int) -> FullMeshBroadcastCost:
-    """Measure one broadcast in a full mesh of `peers` peers."""
-    names = [PeerId(f"p{number:04}") for number in range(peers)]
-    floods = {name: Flooding(name, PlumtreeConfig(), relays=False) for name in names}
+def _measure_full_mesh(peer_count: int) -> FullMeshBroadcastCost:
+    """Measure one broadcast in a full mesh of `peer_count` peers."""
+    names = [PeerId(f"p{number:04}") for number in range(peer_count)]
+    floods = {name: Flooding(name, PlumtreeConfig(), forward_received=False) for name in names}
     author, *others = names
-    links = peers * len(others) // 2
-    effects = floods[author].publish(BroadcastMessage(Dot(author, 1)), others)
+    links = peer_count * len(others) // 2
+    effects = floods[author].publish(BroadcastMessage(BroadcastId(author, 1)), others)
     copies = [
         (effect.to, effect.message)
         for effect in effects

@@ -7,7 +7,12 @@ from bisect import bisect_right
 import msgspec
 from msgspec import Struct
 
-from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
+from cluster.experiments.overlay.messages import (
+    BroadcastId,
+    DeliverBroadcast,
+    DuplicateBroadcast,
+    PeerId,
+)
 from cluster.experiments.overlay.world import OverlaySimulation
 
 NEVER = -1
@@ -47,7 +52,7 @@ class BroadcastTrace(Struct, frozen=True):
     """Number of copies that the busiest peer sent."""
 
     @property
-    def live_peers(self) -> int:
+    def live_peer_count(self) -> int:
         """Number of live peers, including the source."""
         return len(self.reached) - len(self.dead)
 
@@ -81,20 +86,20 @@ class BroadcastTrace(Struct, frozen=True):
         return tree_depths(self.parent, self.source)
 
 
-def tree_depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
-    """Return each peer's depth in the tree that `parent` describes, where `source` is the root. A
+def tree_depths(parents: tuple[int, ...], root: int) -> tuple[int, ...]:
+    """Return each peer's depth in the tree that `parents` describes, where `root` is the root. A
     peer that isn't connected to the root has the depth `NEVER`.
     """
-    distances: list[int] = [NEVER] * len(parent)
-    distances[source] = 0
-    for peer in range(len(parent)):
+    distances: list[int] = [NEVER] * len(parents)
+    distances[root] = 0
+    for peer in range(len(parents)):
         path: list[int] = []
         current = peer
         while (
-            distances[current] == NEVER and parent[current] != NOBODY and len(path) <= len(parent)
+            distances[current] == NEVER and parents[current] != NOBODY and len(path) <= len(parents)
         ):
             path.append(current)
-            current = parent[current]
+            current = parents[current]
         if distances[current] != NEVER:
             for steps, ancestor in enumerate(reversed(path), 1):
                 distances[ancestor] = distances[current] + steps
@@ -106,7 +111,7 @@ class BroadcastRecorder:
 
     def __init__(self, world: OverlaySimulation) -> None:
         self._world = world
-        self._dot: Dot | None = None
+        self._dot: BroadcastId | None = None
         self._began = 0
         self._reached: dict[PeerId, tuple[int, PeerId]] = {}
         self._duplicate_times: list[int] = []

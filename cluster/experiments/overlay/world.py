@@ -15,11 +15,11 @@ from zlib import crc32
 
 from msgspec import Struct
 
-from cluster.config import MS, HyParViewConfig, PlumtreeConfig
+from cluster.config import MS, HyParViewConfig, PlumtreeConfig, TimeUs
 from cluster.experiments.overlay.messages import (
+    BroadcastId,
     BroadcastMessage,
     DeliverBroadcast,
-    Dot,
     DuplicateBroadcast,
     EagerPush,
     FloodCopy,
@@ -129,22 +129,22 @@ class OverlaySimulation:
                     after = min_us + fast_randrange(self._delays, max_us - min_us + 1)
                     self._schedule_event(self.now + after, survivor, neighbour, None)
 
-    def publish(self, author: PeerId, body: bytes = b"") -> Dot:
+    def publish(self, author: PeerId, body: bytes = b"") -> BroadcastId:
         """Create a broadcast from `author`, send it along the tree, and return its identifier."""
         return self.send_along_tree(
-            author, BroadcastMessage(self.peers[author].next_dot(), (), body)
+            author, BroadcastMessage(self.peers[author].next_broadcast_id(), (), body)
         )
 
-    def send_along_tree(self, author: PeerId, broadcast: BroadcastMessage) -> Dot:
+    def send_along_tree(self, author: PeerId, broadcast: BroadcastMessage) -> BroadcastId:
         """Send an existing broadcast from `author` along the tree, and return its identifier."""
         self._apply_effects(author, self.peers[author].publish(broadcast, self.now))
         return broadcast.dot
 
-    def flood(self, author: PeerId, number: int) -> Dot:
+    def flood(self, author: PeerId, number: int) -> BroadcastId:
         """Flood a broadcast from `author` over every link. `number` is its sequence number for
         flooding.
         """
-        broadcast = BroadcastMessage(Dot(author, number))
+        broadcast = BroadcastMessage(BroadcastId(author, number))
         self._apply_effects(author, self.peers[author].flood(broadcast))
         return broadcast.dot
 
@@ -245,7 +245,7 @@ class OverlaySimulation:
 
     def _schedule_event(
         self,
-        at: int,
+        at: TimeUs,
         name: PeerId,
         sender: PeerId | None,
         payload: OverlayMessage | OverlayTimer | None,

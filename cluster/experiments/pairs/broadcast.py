@@ -12,14 +12,14 @@ from cluster.config import MS, SECOND, ObserveConfig
 from cluster.effects import DeliverToListeners
 from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overlay_experiment
 from cluster.experiments.overlay.traces import BroadcastTrace
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.facts import Fact, PulseReported
@@ -57,33 +57,33 @@ class BroadcastCost(Struct):
     """Number of deliveries to individual subscribers."""
 
 
-def run_per_subscriber(
-    run: PairRun, subscribers_per_node: int = SUBSCRIBERS_PER_NODE
-) -> PairOutcome:
+def run_fan_out_experiment(
+    run: ExperimentRun, subscribers_per_node: int = SUBSCRIBERS_PER_NODE
+) -> ExperimentResult:
     """Compare sending a broadcast once per subscriber with sending it once per node."""
     per_subscriber = _measure_broadcast(run, "wrong", subscribers_per_node)
     per_node = _measure_broadcast(run, "right", subscribers_per_node)
     subscribers = (NODES * subscribers_per_node, "subscribers")
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_cost_metrics(per_subscriber),
         right=_cost_metrics(per_node),
         claims=(
-            check(
+            check_bound(
                 "per subscriber: one network message for each remote subscriber",
                 (per_subscriber.messages, "==", (NODES - 1) * subscribers_per_node, "messages"),
                 of=subscribers,
             ),
-            check(
+            check_bound(
                 "per node: one network message for each remote node",
                 (per_node.messages, "==", NODES - 1, "messages"),
                 of=subscribers,
             ),
-            check(
+            check_bound(
                 "per subscriber: every subscriber receives the broadcast once",
                 (per_subscriber.deliveries, "==", NODES * subscribers_per_node, "deliveries"),
                 of=subscribers,
             ),
-            check(
+            check_bound(
                 "per node: every subscriber receives the broadcast once",
                 (per_node.deliveries, "==", NODES * subscribers_per_node, "deliveries"),
                 of=subscribers,
@@ -92,24 +92,26 @@ def run_per_subscriber(
     )
 
 
-def _cost_metrics(cost: BroadcastCost) -> tuple[Figure, ...]:
+def _cost_metrics(cost: BroadcastCost) -> tuple[Metric, ...]:
     return (
-        Figure("network messages", cost.messages, "messages", code="wire-messages"),
-        Figure(
+        Metric("network messages", cost.messages, "messages", code="wire-messages"),
+        Metric(
             "messages sent by the busiest node",
             cost.messages_max,
             "messages",
             code="busiest-node-messages",
         ),
-        Figure("deliveries to subscribers", cost.deliveries, "deliveries", code="deliveries"),
+        Metric("deliveries to subscribers", cost.deliveries, "deliveries", code="deliveries"),
     )
 
 
-def _measure_broadcast(run: PairRun, variant: Variant, subscribers_per_node: int) -> BroadcastCost:
+def _measure_broadcast(
+    run: ExperimentRun, variant: Variant, subscribers_per_node: int
+) -> BroadcastCost:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
-    cluster = PairCluster(run, variant, NODES, replace(QUIET, observe=observe))
+    cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
-        cluster.send_checked(name, ListenCommand(TOPIC, subscribers_per_node))
+        cluster.send_or_raise(name, ListenCommand(TOPIC, subscribers_per_node))
     cluster.log_step(
         f"{subscribers_per_node} subscribers per node, {NODES * subscribers_per_node} in total"
     )
@@ -130,7 +132,7 @@ def _measure_broadcast(run: PairRun, variant: Variant, subscribers_per_node: int
     cluster.world.handover_watchers.append(on_delivery)
     per_subscriber = variant == "wrong"
     command = ScatterCommand(TOPIC, PAYLOAD) if per_subscriber else PublishCommand(TOPIC, PAYLOAD)
-    cluster.send_checked(publisher, command)
+    cluster.send_or_raise(publisher, command)
     description = "one message per subscriber" if per_subscriber else "one message per node"
     cluster.log_step(f"{publisher} broadcasts with {description}")
     cluster.run(2 * SECOND + 2 * PULSE_US)
@@ -144,7 +146,7 @@ PER_SUBSCRIBER: Final = Pair(
     6,
     "Don't send one message per subscriber.",
     "Do send one message per node, and fan out locally.",
-    run_per_subscriber,
+    run_fan_out_experiment,
 )
 
 
@@ -169,61 +171,62 @@ DUPLICATES_MOST: Final = 0.3
 DUPLICATES_FLOODED: Final = 2
 
 
-def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
+def compare_mesh_and_overlay(run: ExperimentRun, peer_count: int = PEERS) -> ExperimentResult:
     """Run an experiment that compares ways to broadcast to many peers. The naive ways are a full
     mesh and flooding. The scalable way gives each peer a few neighbours, sends along a tree and
     delivers in causal order.
     """
-    result = run_overlay_experiment(run, peers)
+    result = run_overlay_experiment(run, peer_count)
     flood_duplicates = _duplicates_per_delivery((result.flood,))
     tree_duplicates = _duplicates_per_delivery(result.measured)
-    survivors = result.after_repair.live_peers
+    survivors = result.after_repair.live_peer_count
     missed = sum(
-        trace.live_peers - trace.count_reached_by(trace.duration_us) for trace in result.repaired
+        trace.live_peer_count - trace.count_reached_by(trace.duration_us)
+        for trace in result.repaired
     )
     mesh, arrival, cause = result.mesh, result.by_arrival, result.by_cause
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_topology_metrics(
             mesh.links, mesh.links_each, mesh.sent_by_author, flood_duplicates, arrival.too_early
         ),
         right=_overlay_metrics(result, tree_duplicates),
         claims=(
-            check(
+            check_bound(
                 "a full mesh needs a link for every pair of peers",
-                (mesh.links, "==", peers * (peers - 1) // 2, "links"),
-                of=(peers, "peers"),
+                (mesh.links, "==", peer_count * (peer_count - 1) // 2, "links"),
+                of=(peer_count, "peers"),
             ),
-            check(
+            check_bound(
                 "partial views need at most three links per peer on average",
-                (result.links, "<=", LINKS_EACH * peers, "links"),
-                of=(peers, "peers"),
+                (result.links, "<=", LINKS_EACH * peer_count, "links"),
+                of=(peer_count, "peers"),
             ),
-            check(
+            check_bound(
                 "flooding sends at least two duplicates per delivery",
                 (flood_duplicates, ">=", DUPLICATES_FLOODED, "duplicates per delivery"),
                 of=(result.flood.delivery_count, "deliveries"),
             ),
-            check(
+            check_bound(
                 "an established broadcast tree sends few duplicates",
                 (tree_duplicates, "<", DUPLICATES_MOST, "duplicates per delivery"),
                 of=(sum(trace.delivery_count for trace in result.measured), "deliveries"),
             ),
-            check(
+            check_bound(
                 "after 30% of peers fail, the repaired overlay reaches every survivor",
                 (missed, "==", 0, "missed deliveries"),
                 of=(survivors * len(result.repaired), "expected deliveries"),
             ),
-            check(
+            check_bound(
                 "in arrival order, some replies are delivered before their question",
                 (arrival.too_early, ">", 0, "replies"),
                 of=(arrival.read, "replies delivered"),
             ),
-            check(
+            check_bound(
                 "in causal order, no reply is delivered before its question",
                 (cause.too_early, "==", 0, "replies"),
                 of=(cause.read, "replies delivered"),
             ),
-            check(
+            check_bound(
                 "in causal order, every peer receives every reply",
                 (cause.unread, "==", 0, "undelivered"),
                 of=(cause.answers * survivors, "expected deliveries"),
@@ -234,24 +237,24 @@ def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
 
 def _topology_metrics(
     links: int, max_links: int, max_sent: int, duplicate_ratio: float, early_replies: int
-) -> tuple[Figure, ...]:
+) -> tuple[Metric, ...]:
     return (
-        Figure("links", links, "links", code="links"),
-        Figure("links of the busiest peer", max_links, "links", code="busiest-peer-links"),
-        Figure(
+        Metric("links", links, "links", code="links"),
+        Metric("links of the busiest peer", max_links, "links", code="busiest-peer-links"),
+        Metric(
             "keepalives per peer (one per link every 15 s)",
             round(max_links / TICK_S, 1),
             "per second",
             code="ticks",
         ),
-        Figure(
+        Metric(
             "messages per broadcast from the busiest peer",
             max_sent,
             "messages",
             code="busiest-peer-copies",
         ),
-        Figure("duplicates per delivery", duplicate_ratio, code="duplicates"),
-        Figure(
+        Metric("duplicates per delivery", duplicate_ratio, code="duplicates"),
+        Metric(
             "replies delivered before their question",
             early_replies,
             "replies",
@@ -260,40 +263,40 @@ def _topology_metrics(
     )
 
 
-def _overlay_metrics(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
+def _overlay_metrics(result: OverlayRun, duplicate_ratio: float) -> tuple[Metric, ...]:
     calm, disaster = result.healthy, result.during_failure
     return (
         *_topology_metrics(
             result.links,
             result.most_links,
             calm.most_sent,
-            tree_duplicates,
+            duplicate_ratio,
             result.by_cause.too_early,
         ),
-        Figure("longest broadcast path", max(calm.hops_per_peer()), "hops", code="max-hops"),
-        Figure(
+        Metric("longest broadcast path", max(calm.hops_per_peer()), "hops", code="max-hops"),
+        Metric(
             "time to reach every peer", in_seconds(calm.duration_us), "s", code="broadcast-time"
         ),
-        Figure("time to repair the overlay", in_seconds(result.repair_us), "s", code="repair-time"),
-        Figure(
+        Metric("time to repair the overlay", in_seconds(result.repair_us), "s", code="repair-time"),
+        Metric(
             "peers reached during the failure",
             disaster.count_reached_by(disaster.duration_us),
-            f"of {disaster.live_peers} survivors",
+            f"of {disaster.live_peer_count} survivors",
             code="reached-during-failure",
         ),
-        Figure(
+        Metric(
             "peers reached over non-tree links",
             len(disaster.grafted),
             "peers",
             code="reached-off-tree",
         ),
-        Figure(
+        Metric(
             "messages delayed for causal order",
             result.by_cause.held_back,
             "messages",
             code="held-back",
         ),
-        Figure(
+        Metric(
             "largest causal buffer on one peer",
             result.by_cause.waiting_most,
             "messages",

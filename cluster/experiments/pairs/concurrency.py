@@ -103,14 +103,14 @@ class RoomVariant(ABC):
         """Number of transactions that had to be retried."""
         self.reads: list[ScoreReading] = []
 
-    def serve(self) -> tuple[Task, ...]:
+    def background_tasks(self) -> tuple[Task, ...]:
         """Return the background tasks that this implementation needs, such as an actor's message
         loop. By default, there are none.
         """
         return ()
 
     @abstractmethod
-    def answer(self, answer: Answer) -> Task:
+    def submit_answer(self, answer: Answer) -> Task:
         """Return a task that adds the points of a player's answer to the scores."""
 
     @abstractmethod
@@ -125,12 +125,12 @@ class RoomVariant(ABC):
         """
 
     @property
-    def buffered(self) -> int:
+    def buffered_message_count(self) -> int:
         """Number of messages that are buffered inside the room."""
         return 0
 
     @property
-    def blocked(self) -> int:
+    def blocked_task_count(self) -> int:
         """Number of players and spectators that are blocked waiting for the room."""
         return 0
 
@@ -153,7 +153,7 @@ class UnguardedRoom(PlainScoresRoom):
 
     title = "unsynchronized"
 
-    def answer(self, answer: Answer) -> Task:
+    def submit_answer(self, answer: Answer) -> Task:
         """Update the team's score and then the total, each with a non-atomic read and write."""
         score = self.scores[answer.team]
         yield yield_now
@@ -186,7 +186,7 @@ class ActorRoom(PlainScoresRoom):
         self.mail: deque[Answer | Asked] = deque()
         self.asking = 0
 
-    def serve(self) -> tuple[Task, ...]:
+    def background_tasks(self) -> tuple[Task, ...]:
         """Return the task that processes the actor's mailbox."""
         return (self.heart(),)
 
@@ -206,7 +206,7 @@ class ActorRoom(PlainScoresRoom):
         """Return whether the mailbox contains a message."""
         return bool(self.mail)
 
-    def answer(self, answer: Answer) -> Task:
+    def submit_answer(self, answer: Answer) -> Task:
         """Put an answer in the mailbox without waiting for it to be processed."""
         self.mail.append(answer)
         yield yield_now
@@ -221,12 +221,12 @@ class ActorRoom(PlainScoresRoom):
         self.reads += asked
 
     @property
-    def buffered(self) -> int:
+    def buffered_message_count(self) -> int:
         """Number of messages in the mailbox."""
         return len(self.mail)
 
     @property
-    def blocked(self) -> int:
+    def blocked_task_count(self) -> int:
         """Number of tasks that are waiting for a reply."""
         return self.asking
 
@@ -279,7 +279,7 @@ class ChannelRoom(PlainScoresRoom):
         self.given: Channel[Answer] = Channel()
         self.asked: Channel[Channel[ScoreReading]] = Channel()
 
-    def serve(self) -> tuple[Task, ...]:
+    def background_tasks(self) -> tuple[Task, ...]:
         """Return the task that receives from the room's channels."""
         return (self.heart(),)
 
@@ -300,7 +300,7 @@ class ChannelRoom(PlainScoresRoom):
         """Return whether a sender is waiting on either channel."""
         return self.given.offered() or self.asked.offered()
 
-    def answer(self, answer: Answer) -> Task:
+    def submit_answer(self, answer: Answer) -> Task:
         """Return a task that sends an answer and blocks until the room receives it."""
         return self.given.send(answer)
 
@@ -311,14 +311,14 @@ class ChannelRoom(PlainScoresRoom):
         self.reads.append((yield from reply_channel.recv()))
 
     @property
-    def buffered(self) -> int:
+    def buffered_message_count(self) -> int:
         """Number of messages that are buffered in the channels. A message doesn't count while its
         sender is still blocked.
         """
-        return max(0, len(self.given.offers) + len(self.asked.offers) - self.blocked)
+        return max(0, len(self.given.offers) + len(self.asked.offers) - self.blocked_task_count)
 
     @property
-    def blocked(self) -> int:
+    def blocked_task_count(self) -> int:
         """Number of senders that are blocked on the room's channels."""
         return self.given.givers + self.asked.givers
 
@@ -355,7 +355,7 @@ class Transaction:
         """Add `points` to a variable. The write takes effect when the transaction commits."""
         self._written[ref] = self.get(ref) + points
 
-    def commit(self) -> bool:
+    def try_commit(self) -> bool:
         """Try to commit the transaction, and return whether that succeeded. The commit fails if a
         value that the transaction read has since changed. Otherwise, all writes are applied
         atomically.
@@ -385,7 +385,7 @@ class TransactionRoom(RoomVariant):
         while True:
             attempt = Transaction()
             yield from work(attempt)
-            if attempt.commit():
+            if attempt.try_commit():
                 return
             self.retries += 1
 
@@ -399,7 +399,7 @@ class TransactionRoom(RoomVariant):
 
         yield from self.atomically(add)
 
-    def answer(self, answer: Answer) -> Task:
+    def submit_answer(self, answer: Answer) -> Task:
         """Return a task that adds an answer to the scores in a transaction."""
         return self.heart(answer.team, answer.points)
 

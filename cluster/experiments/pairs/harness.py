@@ -1,6 +1,6 @@
 """The simulated cluster and the measurement helpers that the do/don't pairs share.
 
-`PairCluster` records the steps of an experiment. `SuspicionRecorder` counts suspicions and nodes
+`ExperimentCluster` records the steps of an experiment. `SuspicionRecorder` counts suspicions and nodes
 marked as dead. `QuizClient` opens rooms and compares their scores with the acknowledged answers.
 """
 
@@ -14,17 +14,22 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config, ObserveConfig
-from cluster.experiments.pairs.model import PairRun, Variant
+from cluster.experiments.pairs.model import ExperimentRun, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.process import RoomProcess
-from cluster.sim.clients.rooms import room_call
-from cluster.sim.cluster import CONCURRENT_REQUESTS, NotReachedError, SimulatedCluster, TimedAnswer
+from cluster.sim.clients.rooms import build_room_call
+from cluster.sim.cluster import (
+    CONCURRENT_REQUESTS,
+    NotReachedError,
+    SimulatedCluster,
+    TimedResponse,
+)
 from cluster.sim.simulator import FactWatcher, World
 from cluster.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 
 NODES: Final = 5
 QUIET: Final = replace(DEMO, observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0))
@@ -38,14 +43,14 @@ PROGRESS_EVERY: Final = 500
 """Number of responses between two progress reports."""
 
 
-class PairCluster(SimulatedCluster):
+class ExperimentCluster(SimulatedCluster):
     """A simulated cluster for an experiment that compares a flawed design with a correct one. Each
     cluster runs one of the two designs. Its nodes are named n1, n2 and so on.
     """
 
     def __init__(
         self,
-        pair_run: PairRun,
+        pair_run: ExperimentRun,
         variant: Variant,
         size: int,
         config: Config = QUIET,
@@ -66,43 +71,43 @@ class PairCluster(SimulatedCluster):
 
     def log_step(self, text: str) -> None:
         """Add a step to the experiment's record, at the current simulated time."""
-        self._pair_run.note(self.way, self.world.now - self._began, text)
+        self._pair_run.log_step(self.way, self.world.now - self._began, text)
 
     def wait_until_stable(self) -> None:
         """Wait until all nodes agree on the ring and have received the partitions that they own."""
         self.wait(
-            self.settled, AGREED_WITHIN_US, "the nodes agree on the ring and finish transfers"
+            self.has_converged, AGREED_WITHIN_US, "the nodes agree on the ring and finish transfers"
         )
 
     def send_batch(
         self,
-        asks: Iterable[tuple[str, Request]],
-        what: str = "",
-        at_once: int = CONCURRENT_REQUESTS,
-    ) -> list[TimedAnswer]:
-        """Send a batch of requests and return their responses. `what` is the label for progress
+        requests: Iterable[tuple[str, Request]],
+        progress_label: str = "",
+        concurrency: int = CONCURRENT_REQUESTS,
+    ) -> list[TimedResponse]:
+        """Send a batch of requests and return their responses. `progress_label` is the label for progress
         messages, such as "keys written".
         """
 
         def report_progress(count: int) -> None:
-            if what and count % PROGRESS_EVERY == 0:
-                self._pair_run.report_progress(self.way, f"{count:,} {what}")
+            if progress_label and count % PROGRESS_EVERY == 0:
+                self._pair_run.report_progress(self.way, f"{count:,} {progress_label}")
 
-        return self.send_requests(asks, at_once, report_progress)
+        return self.send_requests(requests, concurrency, report_progress)
 
     def write(
         self, puts: Iterable[tuple[str, PutRequest]], concurrency: int = CONCURRENT_REQUESTS
     ) -> None:
         """Send write requests. Raises NotReachedError unless every write is acknowledged."""
         answers = self.send_batch(puts, "keys written", concurrency)
-        written = sum(answer.written for answer in answers)
+        written = sum(answer.is_write_ack for answer in answers)
         if written != len(answers):
             raise NotReachedError(
                 f"only {written} of {len(answers)} keys were written, although no fault was "
                 "injected"
             )
 
-    def send_checked(self, name: str, request: Request) -> None:
+    def send_or_raise(self, name: str, request: Request) -> None:
         """Send a request that is expected to succeed. Raises NotReachedError if the node rejects
         it.
         """
@@ -110,7 +115,7 @@ class PairCluster(SimulatedCluster):
         if isinstance(answer.response, Refusal):
             raise NotReachedError(f"{name} rejected the request: {answer.response.detail}")
 
-    def owned_keys(self, owner: str, rng: Random) -> Iterator[bytes]:
+    def random_owned_keys(self, owner: str, rng: Random) -> Iterator[bytes]:
         """Yield an endless sequence of random keys that the given node owns."""
         placement = self.node(owner).placement
         partitions = self.world.config.ring.partitions
@@ -179,38 +184,40 @@ class QuizClient:
     can therefore be compared exactly with the acknowledged points.
     """
 
-    def __init__(self, cluster: PairCluster) -> None:
+    def __init__(self, cluster: ExperimentCluster) -> None:
         self._cluster = cluster
         self._players = 0
         self.acknowledged: dict[str, int] = {}
         """Acknowledged points, by room name."""
 
-    def open(self, room: str, keep: Keep, behaviour: str = "quiz") -> None:
+    def open_room(self, room: str, persistence: Durability, behaviour: str = "quiz") -> None:
         """Open a room and ask its question. Raises NotReachedError if the room cannot be opened."""
         node = self._cluster.expected[0]
-        self._cluster.send_checked(node, RoomRequest(room, "open", b"{}", behaviour, keep))
-        self._cluster.send_checked(node, room_call(room, {"ask": OPEN_QUESTION}))
+        self._cluster.send_or_raise(node, RoomRequest(room, "open", b"{}", behaviour, persistence))
+        self._cluster.send_or_raise(node, build_room_call(room, {"ask": OPEN_QUESTION}))
         self.acknowledged[room] = 0
 
-    def submit_answers(self, asks: list[tuple[str, str]]) -> None:
+    def submit_answers(self, node_room_pairs: list[tuple[str, str]]) -> None:
         """Submit a correct answer from a new player for each (node, room) pair."""
         requests: list[tuple[str, RoomRequest]] = []
-        for node, room in asks:
+        for node, room in node_room_pairs:
             self._players += 1
             body = {"player": f"player-{self._players}", "question": 1, "choice": 1}
-            requests.append((node, room_call(room, {"answer": body})))
-        for (_, room), answer in zip(asks, self._cluster.send_batch(requests), strict=True):
+            requests.append((node, build_room_call(room, {"answer": body})))
+        for (_, room), answer in zip(
+            node_room_pairs, self._cluster.send_batch(requests), strict=True
+        ):
             if isinstance(answer.response, RoomResponse):
                 reply = json.loads(answer.response.reply)
                 if reply.get("right") and not reply["again"]:
                     self.acknowledged[room] += POINTS
 
-    def reported_score(self, node: str, room: str) -> tuple[int, RoomResponse]:
+    def query_total_points(self, node: str, room: str) -> tuple[int, RoomResponse]:
         """Return the total points that a quiz room reports, and the raw response. The request is
         sent to the node `node`.
         """
         (answer,) = self._cluster.send_requests(
-            [(node, room_call(room, {"scores": {}}, idempotent=True))]
+            [(node, build_room_call(room, {"scores": {}}, idempotent=True))]
         )
         response = answer.response
         if not isinstance(response, RoomResponse):
@@ -221,7 +228,7 @@ class QuizClient:
         """Return the node and the process of every running instance of a room."""
         return [
             (node.name, node.rooms.running_processes[room])
-            for node in self._cluster.running()
+            for node in self._cluster.running_nodes()
             if room in node.rooms.running_processes
         ]
 
@@ -234,5 +241,5 @@ class QuizClient:
             return False
         return all(
             node.rooms.homes.assigned_node(room) == instances[0][0]
-            for node in self._cluster.running()
+            for node in self._cluster.running_nodes()
         )

@@ -49,7 +49,7 @@ class ExperimentStep(Struct, frozen=True):
     text: str
 
 
-class Figure(Struct, frozen=True):
+class Metric(Struct, frozen=True):
     """A named measurement from an experiment. When two designs are compared, their measurements of
     the same metric have the same `code`.
     """
@@ -89,7 +89,7 @@ class AssertionResult(Struct, frozen=True):
     of_what: str
 
 
-class PairRecord(Struct, frozen=True):
+class ExperimentRecord(Struct, frozen=True):
     """The complete result of an experiment that compares a wrong and a right design. The same seed
     always produces the same result.
     """
@@ -101,8 +101,8 @@ class PairRecord(Struct, frozen=True):
     do: str
     seed: int
     steps: tuple[ExperimentStep, ...]
-    wrong: tuple[Figure, ...]
-    right: tuple[Figure, ...]
+    wrong: tuple[Metric, ...]
+    right: tuple[Metric, ...]
     claims: tuple[AssertionResult, ...]
     quoted: tuple[ReferenceValue, ...] = ()
 
@@ -127,7 +127,7 @@ def parse_progress_line(line: str) -> tuple[Variant | None, str]:
     return None, line
 
 
-class PairRun:
+class ExperimentRun:
     """The state of one run of an experiment: the random seed, and the steps recorded so far."""
 
     def __init__(self, seed: int, progress: Progress | None = None) -> None:
@@ -135,7 +135,7 @@ class PairRun:
         self.steps: list[ExperimentStep] = []
         self._progress = progress
 
-    def note(self, variant: Variant, at_us: int, text: str) -> None:
+    def log_step(self, variant: Variant, at_us: int, text: str) -> None:
         """Add a step to the experiment's log, and also show it as a progress message. `at_us` is
         the simulated time of the step, in microseconds.
         """
@@ -148,11 +148,11 @@ class PairRun:
             self._progress(f"{_PREFIXES[variant]}{text}")
 
 
-class PairOutcome(Struct, frozen=True):
+class ExperimentResult(Struct, frozen=True):
     """The measurements and the checked assertions that an experiment returns."""
 
-    wrong: tuple[Figure, ...]
-    right: tuple[Figure, ...]
+    wrong: tuple[Metric, ...]
+    right: tuple[Metric, ...]
     claims: tuple[AssertionResult, ...]
     quoted: tuple[ReferenceValue, ...] = ()
 
@@ -166,18 +166,18 @@ class Pair(Struct, frozen=True):
     """Number of the pair in the talk."""
     dont: str
     do: str
-    experiment: Callable[[PairRun], PairOutcome]
+    experiment: Callable[[ExperimentRun], ExperimentResult]
     """Function that runs both variants in separate simulations and checks the claims."""
 
-    def play(self, seed: int, progress: Progress | None = None) -> PairRecord:
+    def run(self, seed: int, progress: Progress | None = None) -> ExperimentRecord:
         """Run the experiment with the given seed, and return its record.
 
         Raises `cluster.sim.cluster.NotReachedError` if a cluster doesn't reach a state that the
         experiment requires, in which case there is no result.
         """
-        run = PairRun(seed, progress)
+        run = ExperimentRun(seed, progress)
         outcome = self.experiment(run)
-        return PairRecord(
+        return ExperimentRecord(
             name=self.name,
             number=self.number,
             dont=self.dont,
@@ -212,12 +212,12 @@ PAIRS: Final[Mapping[str, Pair]] = _ExperimentRegistry()
 """All do/don't pairs, by name."""
 
 
-def run_experiment(name: str, seed: int, progress: Progress | None = None) -> PairRecord:
+def run_experiment(name: str, seed: int, progress: Progress | None = None) -> ExperimentRecord:
     """Run the named experiment and return its result. Raises KeyError if the name is unknown."""
-    return PAIRS[name].play(seed, progress)
+    return PAIRS[name].run(seed, progress)
 
 
-def check(
+def check_bound(
     text: str, measured: tuple[float, Relation, float, str], of: tuple[int, str]
 ) -> AssertionResult:
     """Check whether a measured value satisfies a bound, and return the result with the description

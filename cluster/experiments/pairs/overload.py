@@ -10,21 +10,21 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureConfig, ObserveConfig
 from cluster.effects import Response
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
     percent,
 )
 from cluster.facts import Fact, FlowMeasured, PulseReported
 from cluster.inputs import FlowCommand
 from cluster.messages import PutRequest, Refusal
-from cluster.sim.cluster import TimedAnswer
+from cluster.sim.cluster import TimedResponse
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowSpec, StageRow, StageSpec
 from cluster.values.pipelines import Way as FlowWay
@@ -95,20 +95,20 @@ def least_squares_slope(points: list[tuple[int, int]]) -> float:
     return sum((x - mean_x) * (y - mean_y) for x, y in points) / spread if spread else 0.0
 
 
-def run_queue_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
+def run_queue_experiment(run: ExperimentRun, duration_us: int = LASTING_US) -> ExperimentResult:
     """Compare an unbounded mailbox, a bounded mailbox and a masterless cluster under overload."""
-    cluster, served_per_s = _start_primary(run, "wrong", 0)
+    cluster, served_per_s = _start_and_measure_throughput(run, "wrong", 0)
     rate = served_per_s * OVERLOAD
     unbounded = _measure_overload(cluster, rate, duration_us, run.seed)
-    cluster, bounded_per_s = _start_primary(run, "right", QUEUE_MAX)
+    cluster, bounded_per_s = _start_and_measure_throughput(run, "right", QUEUE_MAX)
     bounded = _measure_overload(cluster, bounded_per_s * OVERLOAD, duration_us, run.seed)
     cluster = _start_cluster(run, "right", ArchitectureConfig())
     sharded = _measure_overload(cluster, rate, duration_us, run.seed)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_queue_metrics(unbounded),
         right=(
             *_queue_metrics(bounded),
-            Figure(
+            Metric(
                 "acknowledged by a masterless cluster",
                 percent(len(sharded.took_us), sharded.offered),
                 "%",
@@ -116,27 +116,27 @@ def run_queue_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOut
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "unbounded: the queue grows faster than the service rate",
                 (unbounded.queue_growth_per_s, ">=", served_per_s, "requests/s"),
                 of=(len(unbounded.queue), "samples"),
             ),
-            check(
+            check_bound(
                 "unbounded: every request in the last third of the run times out",
                 (unbounded.late, "==", 0, "acknowledged"),
                 of=(unbounded.late_offered, "requests"),
             ),
-            check(
+            check_bound(
                 "bounded: the queue stays within its limit",
                 (bounded.max_queue_length, "<=", QUEUE_MAX, "requests"),
                 of=(len(bounded.queue), "samples"),
             ),
-            check(
+            check_bound(
                 "bounded: excess requests are rejected immediately",
                 (bounded.refused, ">", 0, "rejected"),
                 of=(bounded.offered, "requests"),
             ),
-            check(
+            check_bound(
                 "bounded: the p99 latency of accepted requests stays low",
                 (in_seconds(bounded.p99_latency_us, 3), "<=", IN_TIME_US / SECOND, "s"),
                 of=(len(bounded.took_us), "acknowledged"),
@@ -145,41 +145,45 @@ def run_queue_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOut
     )
 
 
-def _queue_metrics(result: OverloadResult) -> tuple[Figure, ...]:
+def _queue_metrics(result: OverloadResult) -> tuple[Metric, ...]:
     return (
-        Figure("longest queue", result.max_queue_length, "requests", code="longest-queue"),
-        Figure("queue growth", result.queue_growth_per_s, "requests/s", code="queue-growth"),
-        Figure(
+        Metric("longest queue", result.max_queue_length, "requests", code="longest-queue"),
+        Metric("queue growth", result.queue_growth_per_s, "requests/s", code="queue-growth"),
+        Metric(
             "p99 latency of acknowledged requests",
             in_seconds(result.p99_latency_us, 3),
             "s",
             code="p99-latency",
         ),
-        Figure(
+        Metric(
             "acknowledged", percent(len(result.took_us), result.offered), "%", code="acknowledged"
         ),
-        Figure(
+        Metric(
             "acknowledged in the last third of the run",
             percent(result.late, result.late_offered),
             "%",
             code="acknowledged-late",
         ),
-        Figure(
+        Metric(
             "rejected immediately", percent(result.refused, result.offered), "%", code="rejected"
         ),
     )
 
 
-def _start_cluster(run: PairRun, variant: Variant, architecture: ArchitectureConfig) -> PairCluster:
+def _start_cluster(
+    run: ExperimentRun, variant: Variant, architecture: ArchitectureConfig
+) -> ExperimentCluster:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     config = replace(QUIET, architecture=architecture, observe=observe)
-    cluster = PairCluster(run, variant, NODES, config)
+    cluster = ExperimentCluster(run, variant, NODES, config)
     for host in cluster.world.hosts.values():
         host.disk.sync_us = SLOW_DISK_US
     return cluster
 
 
-def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[PairCluster, float]:
+def _start_and_measure_throughput(
+    run: ExperimentRun, variant: Variant, queue_max: int
+) -> tuple[ExperimentCluster, float]:
     """Start a cluster with the `primary` architecture, and measure its throughput. Return the
     cluster and the number of requests that it serves per second.
     """
@@ -187,7 +191,7 @@ def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[Pair
     cluster = _start_cluster(run, variant, ArchitectureConfig("primary", founders, queue_max))
     puts = ((founders[i % NODES], PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
     began = cluster.world.now
-    cluster.send_batch(puts, at_once=QUEUE_MAX // 2)
+    cluster.send_batch(puts, concurrency=QUEUE_MAX // 2)
     served_per_s = round(PROBES * SECOND / (cluster.world.now - began), 1)
     bound = f"a queue limit of {queue_max}" if queue_max else "an unbounded queue"
     cluster.log_step(f"master {founders[0]} serves {served_per_s:g} requests/s with {bound}")
@@ -195,7 +199,7 @@ def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[Pair
 
 
 def _measure_overload(
-    cluster: PairCluster, requests_per_s: float, duration_us: int, seed: int
+    cluster: ExperimentCluster, requests_per_s: float, duration_us: int, seed: int
 ) -> OverloadResult:
     """Send `requests_per_s` requests per second without waiting for responses. Return measurements of the
     responses and of the queue length.
@@ -223,9 +227,9 @@ def _measure_overload(
     def on_response(response: Response, sent_at: int, late: bool) -> None:
         nonlocal open_requests
         open_requests -= 1
-        answer = TimedAnswer(response, world.now - sent_at)
+        answer = TimedResponse(response, world.now - sent_at)
         result.refused += isinstance(response, Refusal)
-        if answer.written:
+        if answer.is_write_ack:
             result.took_us.append(answer.took_us)
             result.late += late
 
@@ -295,7 +299,7 @@ class QueueSample(Struct, frozen=True):
     """The 99th percentile latency of the most recently finished items, in microseconds."""
 
 
-class FloodSeries(Struct, frozen=True):
+class QueueTimeSeries(Struct, frozen=True):
     """The queue measurements over time for one way of handling overload, such as load shedding."""
 
     way: FlowWay
@@ -339,14 +343,14 @@ class PipelineMetrics(Struct):
         return round(least_squares_slope(self.queue) * SECOND, 1)
 
     @property
-    def latency_growth(self) -> float:
+    def latency_slope(self) -> float:
         """The rate at which the pipeline's latency grows during the overload. A value of 0.5 means
         that the latency rises by half a second every second.
         """
         return round(least_squares_slope(self.ages), 2)
 
     @property
-    def oldest_us(self) -> int:
+    def peak_p99_us(self) -> int:
         """The highest 99th percentile latency of any reporting period, in microseconds."""
         return max((age for _, age in self.ages), default=0)
 
@@ -369,14 +373,14 @@ class PipelineMetrics(Struct):
         return self.produced_count - self.last[2].left - self.rejected_count
 
 
-def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
+def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[QueueTimeSeries, ...]:
     """Overload three pipelines, and return their queue measurements over time for plotting. The
     pipelines use unbounded queues, load shedding and backpressure.
     """
-    run = PairRun(seed)
+    run = ExperimentRun(seed)
     ways: tuple[FlowWay, ...] = ("unbounded", "shed", "demand")
     return tuple(
-        FloodSeries(
+        QueueTimeSeries(
             way,
             OVERLOAD * SERVED_PER_S,
             SERVED_PER_S,
@@ -386,81 +390,81 @@ def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[Floo
     )
 
 
-def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
+def run_pipeline_experiment(run: ExperimentRun, duration_us: int = LASTING_US) -> ExperimentResult:
     """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
     unbounded = _overload_pipeline(run, "unbounded", duration_us)
     shed = _overload_pipeline(run, "shed", duration_us)
     demand = _overload_pipeline(run, "demand", duration_us)
     excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
     pipelines = (unbounded, shed, demand)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_pipeline_display_metrics(unbounded),
         right=(
             *_pipeline_display_metrics(demand),
-            Figure(
+            Metric(
                 "longest queue with load shedding",
                 shed.longest[1],
                 "items",
                 code="shedding-longest-queue",
             ),
-            Figure(
+            Metric(
                 "peak p99 latency with load shedding",
-                in_seconds(shed.oldest_us, 3),
+                in_seconds(shed.peak_p99_us, 3),
                 "s",
                 code="shedding-oldest",
             ),
-            Figure(
+            Metric(
                 "rejected by load shedding",
                 percent(shed.rejected_count, shed.produced_count),
                 "%",
                 code="shedding-rejected",
             ),
-            Figure(
+            Metric(
                 "source backlog with backpressure", demand.waiting, "items", code="source-backlog"
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "unbounded: the queue grows at almost the rate of the excess load",
                 (unbounded.queue_growth_per_s, ">=", 0.9 * excess_per_s, "items/s"),
                 of=(len(unbounded.queue), "samples"),
             ),
-            check(
+            check_bound(
                 "unbounded: latency keeps rising during the overload",
-                (unbounded.latency_growth, ">=", 0.5, "s per s"),
+                (unbounded.latency_slope, ">=", 0.5, "s per s"),
                 of=(len(unbounded.ages), "samples"),
             ),
-            check(
+            check_bound(
                 "load shedding: no queue exceeds its limit",
                 (max(shed.longest.values()), "<=", QUEUE_MAX, "items"),
                 of=(len(shed.queue), "samples"),
             ),
-            check(
+            check_bound(
                 "load shedding: excess items are rejected and counted",
                 (shed.rejected_count, ">", 0, "rejected"),
                 of=(shed.produced_count, "items"),
             ),
-            check(
+            check_bound(
                 "load shedding: the p99 latency of accepted items stays low",
-                (in_seconds(shed.oldest_us, 3), "<=", ACCEPTED_LATENCY_MAX_US / SECOND, "s"),
+                (in_seconds(shed.peak_p99_us, 3), "<=", ACCEPTED_LATENCY_MAX_US / SECOND, "s"),
                 of=(len(shed.ages), "samples"),
             ),
-            check(
+            check_bound(
                 "backpressure: no queue exceeds the maximum demand",
                 (max(demand.longest.values()), "<=", QUEUE_MAX, "items"),
                 of=(len(demand.queue), "samples"),
             ),
-            check(
+            check_bound(
                 "backpressure: no item is rejected",
                 (demand.rejected_count, "==", 0, "rejected"),
                 of=(demand.produced_count, "items"),
             ),
-            check(
+            check_bound(
                 "backpressure: excess items wait at the source, which counts them",
                 (demand.waiting, ">=", round(0.9 * excess_per_s * duration_us / SECOND), "items"),
                 of=(demand.produced_count, "items"),
             ),
-            check(
+            check_bound(
                 "all three pipelines eventually process every accepted item",
                 (sum(pipeline.missing_count for pipeline in pipelines), "==", 0, "missing"),
                 of=(sum(pipeline.produced_count for pipeline in pipelines), "items"),
@@ -469,18 +473,20 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
     )
 
 
-def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Figure, ...]:
+def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Metric, ...]:
     """Return the measurements to display for one pipeline, such as its longest queue. They are used
     to compare unbounded queues with backpressure.
     """
     label = "unbounded vs. backpressure"
     return (
-        Figure(f"longest queue, {label}", measures.longest[1], "items", code="longest-queue"),
-        Figure(
+        Metric(f"longest queue, {label}", measures.longest[1], "items", code="longest-queue"),
+        Metric(
             f"queue growth, {label}", measures.queue_growth_per_s, "items/s", code="queue-growth"
         ),
-        Figure(f"peak p99 latency, {label}", in_seconds(measures.oldest_us, 3), "s", code="oldest"),
-        Figure(
+        Metric(
+            f"peak p99 latency, {label}", in_seconds(measures.peak_p99_us, 3), "s", code="oldest"
+        ),
+        Metric(
             f"rejected, {label}",
             percent(measures.rejected_count, measures.produced_count),
             "%",
@@ -489,11 +495,11 @@ def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Figure, ...]:
     )
 
 
-def _pipeline_spec(variant: FlowWay, duration_us: int) -> FlowSpec:
+def _pipeline_spec(strategy: FlowWay, duration_us: int) -> FlowSpec:
     rate = OVERLOAD * SERVED_PER_S
     return FlowSpec(
         FLOW,
-        variant,
+        strategy,
         (
             StageSpec("answers", "producer", NodeId("n1"), rate_per_s=rate),
             StageSpec("grade", "relay", NodeId("n2"), cost_us=COST_US),
@@ -505,10 +511,10 @@ def _pipeline_spec(variant: FlowWay, duration_us: int) -> FlowSpec:
     )
 
 
-def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> PipelineMetrics:
+def _overload_pipeline(run: ExperimentRun, strategy: FlowWay, duration_us: int) -> PipelineMetrics:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
-    side = "wrong" if variant == "unbounded" else "right"
-    cluster = PairCluster(run, side, 3, replace(QUIET, observe=observe))
+    side = "wrong" if strategy == "unbounded" else "right"
+    cluster = ExperimentCluster(run, side, 3, replace(QUIET, observe=observe))
     world, measures = cluster.world, PipelineMetrics()
     began = world.now
 
@@ -529,9 +535,9 @@ def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> Pipe
             measures.record_sample(world.now - began)
 
     world.watchers.append(on_fact)
-    cluster.send_checked("n2", FlowCommand(_pipeline_spec(variant, duration_us)))
+    cluster.send_or_raise("n2", FlowCommand(_pipeline_spec(strategy, duration_us)))
     cluster.log_step(
-        f"{variant}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
+        f"{strategy}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
     )
     cluster.run(duration_us + PULSE_US)
     backlog_note = (

@@ -10,8 +10,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureConfig
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, percent
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    check_bound,
+    percent,
+)
 from cluster.messages import PutRequest
 from cluster.store.ring import Ring, build_ring, partition_of
 from cluster.values.members import NodeId
@@ -58,18 +65,20 @@ class MovedReplicas(Struct):
         return round(100 * self.moved / self.copies, 2) if self.copies else 0.0
 
 
-def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
+def compare_modulo_and_ring(run: ExperimentRun, key_count: int = KEYS) -> ExperimentResult:
     """Compare the data that moves when a node joins, with modulo hashing and with the ring."""
     config = replace(QUIET, ring=replace(DEMO.ring, partitions=PARTITIONS))
     founders = tuple(f"n{number}" for number in range(1, HOLDERS + 2))
     primary = replace(config, architecture=ArchitectureConfig("primary", founders))
-    modulo = _measure_join(PairCluster(run, "wrong", HOLDERS + 1, primary), run.seed, key_count)
-    ring = _measure_join(PairCluster(run, "right", HOLDERS, config), run.seed, key_count)
-    return PairOutcome(
-        wrong=_moved_figures(modulo),
+    modulo = _measure_join(
+        ExperimentCluster(run, "wrong", HOLDERS + 1, primary), run.seed, key_count
+    )
+    ring = _measure_join(ExperimentCluster(run, "right", HOLDERS, config), run.seed, key_count)
+    return ExperimentResult(
+        wrong=_movement_metrics(modulo),
         right=(
-            *_moved_figures(ring),
-            Figure(
+            *_movement_metrics(ring),
+            Metric(
                 "moves between old nodes, 64 partitions",
                 _count_moves_between_old_nodes(),
                 "of 192 replicas",
@@ -77,7 +86,7 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "modulo: about five keys in six move",
                 (
                     round(abs(modulo.moved_percent - 500 / 6), 2),
@@ -87,17 +96,17 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
                 ),
                 of=(modulo.copies, "replicas"),
             ),
-            check(
+            check_bound(
                 "ring: at most 1.15 times the minimum of one replica in six moves",
                 (ring.moved_percent, "<=", round(100 * RING_BOUND, 2), "%"),
                 of=(ring.copies, "replicas"),
             ),
-            check(
+            check_bound(
                 "ring: every replica that moves goes to the new node",
                 (ring.between, "==", 0, "moved to old nodes"),
                 of=(ring.moved, "replicas moved"),
             ),
-            check(
+            check_bound(
                 "both: every key ends up on its owners and on no other node",
                 (modulo.in_place + ring.in_place, "==", 2 * key_count, "keys"),
                 of=(2 * key_count, "keys"),
@@ -106,11 +115,11 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     )
 
 
-def _moved_figures(result: MovedReplicas) -> tuple[Figure, ...]:
+def _movement_metrics(result: MovedReplicas) -> tuple[Metric, ...]:
     return (
-        Figure("share of replicas moved", result.moved_percent, "%", code="moved-share"),
-        Figure("replicas moved", result.moved, f"of {result.copies:,}", code="moved"),
-        Figure(
+        Metric("share of replicas moved", result.moved_percent, "%", code="moved-share"),
+        Metric("replicas moved", result.moved, f"of {result.copies:,}", code="moved"),
+        Metric(
             "share of moves between old nodes",
             percent(result.between, result.moved),
             "%",
@@ -119,7 +128,7 @@ def _moved_figures(result: MovedReplicas) -> tuple[Figure, ...]:
     )
 
 
-def _measure_join(cluster: PairCluster, seed: int, key_count: int) -> MovedReplicas:
+def _measure_join(cluster: ExperimentCluster, seed: int, key_count: int) -> MovedReplicas:
     rng = Random(f"{seed}/keys")
     names = [b"k%016x" % rng.getrandbits(64) for _ in range(key_count)]
     size = len(cluster.expected)
@@ -149,7 +158,7 @@ def _measure_join(cluster: PairCluster, seed: int, key_count: int) -> MovedRepli
     )
 
 
-def _key_locations(cluster: PairCluster) -> dict[bytes, set[NodeId]]:
+def _key_locations(cluster: ExperimentCluster) -> dict[bytes, set[NodeId]]:
     """Return the set of nodes whose disks store each key."""
     locations: dict[bytes, set[NodeId]] = {}
     for host in cluster.world.hosts.values():
@@ -158,11 +167,11 @@ def _key_locations(cluster: PairCluster) -> dict[bytes, set[NodeId]]:
     return locations
 
 
-def _has_misplaced_partitions(cluster: PairCluster) -> bool:
+def _has_misplaced_partitions(cluster: ExperimentCluster) -> bool:
     """Return whether any node still stores a partition that it doesn't own."""
     return any(
         records and not node.placement.owns(partition)
-        for node in cluster.running()
+        for node in cluster.running_nodes()
         for partition, records in cluster.world.hosts[node.name].disk.durable.records.items()
     )
 
@@ -209,13 +218,15 @@ TYPICAL_BOUND: Final = 1.5
 OWN_BOUND: Final = 1.25
 
 
-def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
+def compare_key_balance(run: ExperimentRun, key_count: int = KEYS) -> ExperimentResult:
     """Compare how evenly two placement methods spread keys over nodes. The first gives each node
     random positions (tokens) on a hash ring. The second is the cluster's own partition assignment.
     """
-    run.note("wrong", 0, f"{NODES} nodes get one random token each, in {DRAWS} trials")
-    run.note("wrong", 0, f"each trial distributes {key_count:,} random keys")
-    cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
+    run.log_step("wrong", 0, f"{NODES} nodes get one random token each, in {DRAWS} trials")
+    run.log_step("wrong", 0, f"each trial distributes {key_count:,} random keys")
+    cluster = ExperimentCluster(
+        run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1))
+    )
     cluster.log_step(f"the partition table distributes the same {key_count:,} keys")
     rng = Random(f"{run.seed}/keys and tokens")  # verbatim
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(key_count))
@@ -225,42 +236,42 @@ def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     several = build_ring(single.members, single.partitions, copies, DEMO.ring.load_slack)
     ring_load, replicated_load = (round(_ring_imbalance(hashes, r), 2) for r in (single, several))
     label = "load of the busiest node relative to the mean"
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
-            Figure(label, round(sum(one_token) / DRAWS, 2), code="max-load"),
-            Figure("worst trial", round(max(one_token), 2), code="worst-draw"),
-            Figure("best trial", round(min(one_token), 2), code="best-draw"),
+            Metric(label, round(sum(one_token) / DRAWS, 2), code="max-load"),
+            Metric("worst trial", round(max(one_token), 2), code="worst-draw"),
+            Metric("best trial", round(min(one_token), 2), code="best-draw"),
         ),
         right=(
-            Figure(label, ring_load, code="max-load"),
-            Figure(
+            Metric(label, ring_load, code="max-load"),
+            Metric(
                 f"relative load with {copies} replicas per key",
                 replicated_load,
                 code="max-load-replicated",
             ),
-            Figure(
+            Metric(
                 f"{MANY} tokens per node, mean of all trials",
                 round(sum(many_tokens) / DRAWS, 2),
                 code="many-tokens-mean",
             ),
-            Figure(
+            Metric(
                 f"{MANY} tokens per node, worst trial",
                 round(max(many_tokens), 2),
                 code="many-tokens-worst",
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "one token: the busiest node typically has at least 1.5 times the mean",
                 (round(sorted(one_token)[DRAWS // 2], 2), ">=", TYPICAL_BOUND, "times the mean"),
                 of=(DRAWS, "trials"),
             ),
-            check(
+            check_bound(
                 "partitions: the busiest node has at most 1.25 times the mean",
                 (ring_load, "<=", OWN_BOUND, "times the mean"),
                 of=(key_count, "keys"),
             ),
-            check(
+            check_bound(
                 "partitions: the same limit holds with three replicas per key",
                 (replicated_load, "<=", OWN_BOUND, "times the mean"),
                 of=(key_count * copies, "replicas"),
@@ -269,11 +280,13 @@ def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     )
 
 
-def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
+def _token_imbalance(hashes: list[int], tokens_each: int, rng: Random) -> float:
     """Measure how unevenly keys are spread when each node has random positions (tokens) on a hash
     ring. Return the busiest node's key count divided by the mean. `hashes` must be sorted.
     """
-    circle = sorted((rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens))
+    circle = sorted(
+        (rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens_each)
+    )
     key_counts = [0] * NODES
     before = 0
     for token, node in circle:

@@ -12,21 +12,21 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pairs.harness import NODES, POINTS, PairCluster, QuizClient
+from cluster.experiments.pairs.harness import NODES, POINTS, ExperimentCluster, QuizClient
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.facts import Fact, RoomMoved
 from cluster.rooms.quiz import BEHAVIOURS, QuizBehaviour
 from cluster.rooms.quiz_state import Quiz, encode_quiz, merge_quizzes
 from cluster.values.members import NodeId
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 
 # --- pair 13: a room runs on both sides of a network partition ------------------------------------
 #
@@ -88,33 +88,33 @@ class MergeResult(Struct):
         return self.acknowledged - self.shown
 
 
-def run_merge_experiment(run: PairRun) -> PairOutcome:
+def run_merge_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment in which a network partition leaves a quiz room running on both sides. It
     compares discarding one side's state with merging the two states.
     """
-    with _register_pick_one_behaviour():
+    with _register_lossy_merge_room():
         discarding = _measure_merge_after_split(run, "wrong", COIN)
     merging = _measure_merge_after_split(run, "right", "quiz")
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_merge_metrics(discarding),
         right=_merge_metrics(merging),
         claims=(
-            check(
+            check_bound(
                 "discarding one instance loses acknowledged points",
                 (discarding.lost_points, ">", 0, "points lost"),
                 of=(discarding.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "merging: one instance remains within 5 s of healing",
                 (in_seconds(merging.took_us), "<=", in_seconds(ONE_WITHIN_US), "s"),
                 of=(merging.split_instances, "instances during the partition"),
             ),
-            check(
+            check_bound(
                 "merging: all nodes route requests to the same instance",
                 (merging.winners, "==", 1, "instance"),
                 of=(NODES, "nodes queried"),
             ),
-            check(
+            check_bound(
                 "merging: the instance has the points of both sides",
                 (merging.lost_points, "==", 0, "points missing"),
                 of=(merging.acknowledged, "acknowledged"),
@@ -124,7 +124,7 @@ def run_merge_experiment(run: PairRun) -> PairOutcome:
 
 
 @contextmanager
-def _register_pick_one_behaviour() -> Generator[None]:
+def _register_lossy_merge_room() -> Generator[None]:
     """Register `PickOneMergeBehaviour` for all nodes in this process, for the duration of the context."""
     BEHAVIOURS[COIN] = PickOneMergeBehaviour()
     try:
@@ -133,27 +133,27 @@ def _register_pick_one_behaviour() -> Generator[None]:
         del BEHAVIOURS[COIN]
 
 
-def _merge_metrics(result: MergeResult) -> tuple[Figure, ...]:
+def _merge_metrics(result: MergeResult) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             "points after the partition heals", result.shown, "points", code="points-after-heal"
         ),
-        Figure(
+        Metric(
             "points acknowledged on both sides",
             result.acknowledged,
             "points",
             code="points-acknowledged",
         ),
-        Figure(
+        Metric(
             "instances during the partition",
             result.split_instances,
             "processes",
             code="copies-during-split",
         ),
-        Figure(
+        Metric(
             "instances after healing", result.final_instances, "processes", code="copies-after-heal"
         ),
-        Figure(
+        Metric(
             "time from healing to a single instance",
             in_seconds(result.took_us),
             "s",
@@ -162,10 +162,10 @@ def _merge_metrics(result: MergeResult) -> tuple[Figure, ...]:
     )
 
 
-def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -> MergeResult:
-    cluster = PairCluster(run, variant, NODES)
+def _measure_merge_after_split(run: ExperimentRun, variant: Variant, behaviour: str) -> MergeResult:
+    cluster = ExperimentCluster(run, variant, NODES)
     quiz, network = QuizClient(cluster), cluster.world.network
-    quiz.open(ROOM, "checkpoint", behaviour)
+    quiz.open_room(ROOM, "checkpoint", behaviour)
     cluster.log_step(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
 
     def serves(side: tuple[str, ...]) -> bool:
@@ -199,7 +199,7 @@ def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -
     cluster.wait_until_stable()
     cluster.run(SECOND)
     copies = len(quiz.processes(ROOM))
-    readings = [quiz.reported_score(name, ROOM) for name in cluster.expected]
+    readings = [quiz.query_total_points(name, ROOM) for name in cluster.expected]
     final_points = min(points for points, _ in readings)
     cluster.log_step(
         f"one instance remains on {readings[0][1].node}, with {final_points} points in total"
@@ -214,12 +214,12 @@ def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -
     )
 
 
-def _choose_minority_nodes(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
+def _choose_minority_nodes(cluster: ExperimentCluster, rng: Random) -> tuple[str, ...]:
     """Choose two nodes to form the smaller side of a network partition. At least one of them stores
     the quiz room's record, so that both sides know that the room exists.
     """
     node = cluster.node("n1")
-    owners = set(node.placement.ring.owners[node.rooms.homes.partition(ROOM)])
+    owners = set(node.placement.ring.owners[node.rooms.homes.partition_of_room(ROOM)])
     while True:
         minority = tuple(sorted(rng.sample(cluster.expected, 2)))
         if owners & set(map(NodeId, minority)):
@@ -244,7 +244,7 @@ RANDOM_TWIN: Final = Pair(
 
 ROOMS_PER_MODE: Final = 20
 """Number of rooms for each persistence mode."""
-KEEPS: Final[tuple[Keep, ...]] = ("memory", "checkpoint")
+KEEPS: Final[tuple[Durability, ...]] = ("memory", "checkpoint")
 DOWN_US: Final = 2 * SECOND
 """Microseconds for which each node stays down, which represents the startup time of a new version.
 """
@@ -259,35 +259,35 @@ class RollingRestartResult(Struct):
     """Number of rooms that migrated with their state."""
     slowest_us: int = 0
     """Longest time for which a room was unavailable during its migration, in microseconds."""
-    acknowledged: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
+    acknowledged: dict[Durability, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
     """Points that were acknowledged to clients, by persistence mode."""
-    lost: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
+    lost: dict[Durability, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
 
 
-def run_restart_experiment(run: PairRun) -> PairOutcome:
+def run_restart_experiment(run: ExperimentRun) -> ExperimentResult:
     """Compare a rolling restart that kills each node with one that drains each node."""
     kill = _RollingRestartRun(run, "wrong").result
     drain = _RollingRestartRun(run, "right").result
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_restart_metrics(kill),
         right=_restart_metrics(drain),
         claims=(
-            check(
+            check_bound(
                 "kill: in-memory rooms lose acknowledged points",
                 (kill.lost["memory"], ">", 0, "points lost"),
                 of=(kill.acknowledged["memory"], "acknowledged"),
             ),
-            check(
+            check_bound(
                 "kill: checkpointed rooms lose no points",
                 (kill.lost["checkpoint"], "==", 0, "points lost"),
                 of=(kill.acknowledged["checkpoint"], "acknowledged"),
             ),
-            check(
+            check_bound(
                 "drain: every room on a stopping node migrates with its state",
                 (drain.ran - drain.migrated, "==", 0, "not migrated"),
                 of=(drain.ran, "rooms on stopped nodes"),
             ),
-            check(
+            check_bound(
                 "drain: no room loses points, with or without checkpoints",
                 (sum(drain.lost.values()), "==", 0, "points lost"),
                 of=(sum(drain.acknowledged.values()), "acknowledged"),
@@ -296,28 +296,28 @@ def run_restart_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _restart_metrics(result: RollingRestartResult) -> tuple[Figure, ...]:
+def _restart_metrics(result: RollingRestartResult) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             "points acknowledged",
             sum(result.acknowledged.values()),
             "points",
             code="points-acknowledged",
         ),
-        Figure(
+        Metric(
             "points lost by in-memory rooms", result.lost["memory"], "points", code="lost-in-memory"
         ),
-        Figure(
+        Metric(
             "points lost by checkpointed rooms",
             result.lost["checkpoint"],
             "points",
             code="lost-with-checkpoints",
         ),
-        Figure("rooms on stopped nodes", result.ran, "rooms", code="rooms-stopped"),
-        Figure(
+        Metric("rooms on stopped nodes", result.ran, "rooms", code="rooms-stopped"),
+        Metric(
             "rooms migrated with their state", result.migrated, "rooms", code="rooms-handed-over"
         ),
-        Figure(
+        Metric(
             "longest downtime during a migration",
             result.slowest_us // MS,
             "ms",
@@ -329,15 +329,15 @@ def _restart_metrics(result: RollingRestartResult) -> tuple[Figure, ...]:
 class _RollingRestartRun:
     """One run of the rolling restart experiment, which either kills or drains the nodes."""
 
-    def __init__(self, run: PairRun, variant: Variant) -> None:
+    def __init__(self, run: ExperimentRun, variant: Variant) -> None:
         self.result = RollingRestartResult()
         self._stopping = ""
-        self._cluster = cluster = PairCluster(run, variant, NODES)
+        self._cluster = cluster = ExperimentCluster(run, variant, NODES)
         cluster.world.watchers.append(self._on_fact)
         self._quiz = QuizClient(cluster)
         self._rooms = {f"{keep}-{n}": keep for n in range(1, ROOMS_PER_MODE + 1) for keep in KEEPS}
         for room, keep in self._rooms.items():
-            self._quiz.open(room, keep)
+            self._quiz.open_room(room, keep)
         self._submit_answers()
         cluster.log_step(
             f"{2 * ROOMS_PER_MODE} rooms are running, half of them without checkpoints"
@@ -389,7 +389,7 @@ class _RollingRestartRun:
         for room, keep in self._rooms.items():
             acknowledged = self._quiz.acknowledged[room]
             result.acknowledged[keep] += acknowledged
-            result.lost[keep] += acknowledged - self._quiz.reported_score(node, room)[0]
+            result.lost[keep] += acknowledged - self._quiz.query_total_points(node, room)[0]
         answers = sum(result.acknowledged.values()) // POINTS
         self._cluster.log_step(f"{answers} quiz answers were acknowledged in total")
 

@@ -32,7 +32,13 @@ from cluster.experiments.pairs.concurrency import (
     UnguardedRoom,
     yield_now,
 )
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    check_bound,
+)
 
 PLAYERS: Final = 6
 ANSWERS: Final = 8
@@ -42,7 +48,7 @@ SPECTATOR_READS: Final = 20
 POINTS_MAX: Final = 5
 
 
-def random_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
+def random_answers_per_player(seed: int) -> tuple[tuple[Answer, ...], ...]:
     """Generate each player's random answers from a seed."""
     rng = Random(f"{seed}/answers")
     return tuple(
@@ -56,7 +62,7 @@ STEP_US: Final = MS
 WAYS: Final[tuple[Callable[[], RoomVariant], ...]] = (ActorRoom, ChannelRoom, TransactionRoom)
 
 
-class RoomMoment(Struct, frozen=True):
+class RoomSample(Struct, frozen=True):
     """The state of a room after one scheduler step."""
 
     board: ScoreReading
@@ -75,10 +81,10 @@ class RoomHistory(Struct, frozen=True):
     """Total points of all submitted answers."""
     answers: int
     reads: int
-    moments: tuple[RoomMoment, ...]
+    moments: tuple[RoomSample, ...]
 
     @property
-    def final_state(self) -> RoomMoment:
+    def final_state(self) -> RoomSample:
         """The room's state after the final step."""
         return self.moments[-1]
 
@@ -91,7 +97,7 @@ class RoomHistory(Struct, frozen=True):
         return max(self.submitted - board.total, self.submitted - sum(board.scores))
 
     @property
-    def max_buffered(self) -> int:
+    def max_buffered_messages(self) -> int:
         """Maximum number of messages that were buffered in the room at any time."""
         return max(moment.buffered for moment in self.moments)
 
@@ -101,20 +107,24 @@ class RoomHistory(Struct, frozen=True):
         return max(moment.blocked for moment in self.moments)
 
 
-def run_room(new_room: Callable[[], RoomVariant], seed: int) -> RoomHistory:
+def run_room_workload(room_factory: Callable[[], RoomVariant], seed: int) -> RoomHistory:
     """Run the workload against one room implementation, and return its history."""
-    room, answers = new_room(), random_answers(seed)
+    room, answers = room_factory(), random_answers_per_player(seed)
     scheduler = StepScheduler(Random(f"{seed}/steps"))
-    for task in room.serve():
+    for task in room.background_tasks():
         scheduler.spawn(task)
     for player_answers in answers:
-        scheduler.spawn(_run_in_sequence(room.answer(answer) for answer in player_answers))
+        scheduler.spawn(_run_in_sequence(room.submit_answer(answer) for answer in player_answers))
     scheduler.spawn(_run_in_sequence(room.read_scores() for _ in range(SPECTATOR_READS)))
-    moments: list[RoomMoment] = []
+    moments: list[RoomSample] = []
 
     def record_snapshot() -> None:
         torn = sum(reading.is_inconsistent for reading in room.reads)
-        moments.append(RoomMoment(room.board, room.buffered, room.blocked, room.retries, torn))
+        moments.append(
+            RoomSample(
+                room.board, room.buffered_message_count, room.blocked_task_count, room.retries, torn
+            )
+        )
 
     scheduler.run(record_snapshot)
     given = sum(answer.points for player_answers in answers for answer in player_answers)
@@ -129,26 +139,26 @@ def _run_in_sequence(tasks: Iterable[Task]) -> Task:
         yield from task
 
 
-def run_concurrency_experiment(run: PairRun) -> PairOutcome:
+def run_concurrency_experiment(run: ExperimentRun) -> ExperimentResult:
     """Compare an unsynchronized room with the actor, channel and transaction implementations."""
-    unguarded = run_room(UnguardedRoom, run.seed)
-    actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
+    unguarded = run_room_workload(UnguardedRoom, run.seed)
+    actor, channels, transactional = right = [run_room_workload(make, run.seed) for make in WAYS]
 
     for history in (unguarded, *right):
         summary = f"{history.title}: {history.final_state.board.total} of {history.submitted} points, {history.lost_points} lost"
         variant = "wrong" if history is unguarded else "right"
-        run.note(variant, len(history.moments) * STEP_US, summary)
+        run.log_step(variant, len(history.moments) * STEP_US, summary)
     torn_reads = sum(history.final_state.torn for history in right)
     step_codes = zip(("steps-actor", "steps-channels", "steps-transactions"), right, strict=True)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
-            Figure(
+            Metric(
                 "points lost",
                 unguarded.lost_points,
                 f"of {unguarded.submitted}",
                 code="points-lost",
             ),
-            Figure(
+            Metric(
                 "torn reads",
                 unguarded.final_state.torn,
                 f"of {unguarded.reads} reads",
@@ -156,55 +166,57 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
             ),
         ),
         right=(
-            Figure(
+            Metric(
                 "points lost",
                 max(history.lost_points for history in right),
                 f"of {unguarded.submitted}",
                 code="points-lost",
             ),
-            Figure("torn reads", torn_reads, "in all three designs", code="torn-reads"),
-            Figure("longest actor mailbox", actor.max_buffered, "messages", code="max-mailbox"),
-            Figure(
+            Metric("torn reads", torn_reads, "in all three designs", code="torn-reads"),
+            Metric(
+                "longest actor mailbox", actor.max_buffered_messages, "messages", code="max-mailbox"
+            ),
+            Metric(
                 "most senders blocked on channels",
                 channels.max_blocked_tasks,
                 "senders",
                 code="max-blocked",
             ),
-            Figure(
+            Metric(
                 "transaction retries",
                 transactional.final_state.retries,
                 f"for {transactional.answers} answers",
                 code="retries",
             ),
-            *(Figure(f"steps, {h.title}", len(h.moments), code=code) for code, h in step_codes),
+            *(Metric(f"steps, {h.title}", len(h.moments), code=code) for code, h in step_codes),
         ),
         claims=(
-            check(
+            check_bound(
                 "unsynchronized: updates are lost",
                 (unguarded.lost_points, ">", 0, "points"),
                 of=(unguarded.submitted, "points awarded"),
             ),
-            check(
+            check_bound(
                 "actor, channels, transactions: no update is lost",
                 (sum(history.lost_points for history in right), "==", 0, "points"),
                 of=(sum(history.submitted for history in right), "points awarded"),
             ),
-            check(
+            check_bound(
                 "actor, channels, transactions: every read sees a consistent total",
                 (torn_reads, "==", 0, "torn reads"),
                 of=(sum(history.reads for history in right), "reads"),
             ),
-            check(
+            check_bound(
                 "actor: pending messages queue in the mailbox",
-                (actor.max_buffered, ">", 1, "messages"),
+                (actor.max_buffered_messages, ">", 1, "messages"),
                 of=(actor.answers, "answers"),
             ),
-            check(
+            check_bound(
                 "channels: senders block, so no message is buffered",
-                (channels.max_buffered, "==", 0, "buffered"),
+                (channels.max_buffered_messages, "==", 0, "buffered"),
                 of=(channels.max_blocked_tasks, "senders blocked at the peak"),
             ),
-            check(
+            check_bound(
                 "transactions: a conflict causes a retry instead of blocking",
                 (transactional.final_state.retries, ">", 0, "retries"),
                 of=(transactional.answers, "answers"),

@@ -29,14 +29,14 @@ from cluster.analysis.masters import MasterHistory
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
-from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
     percent,
 )
@@ -74,21 +74,21 @@ class SplitBrainResult(Struct):
     large: PartitionSideWriteCounts = field(default_factory=PartitionSideWriteCounts)
 
     @property
-    def lost_writes(self) -> int:
+    def lost_write_count(self) -> int:
         """Number of acknowledged writes that cannot be read at the end of the run."""
         return self.measures.lost_count + self.measures.unread
 
 
-def run_split_brain_experiment(run: PairRun) -> PairOutcome:
+def run_split_brain_experiment(run: ExperimentRun) -> ExperimentResult:
     """Compare two ways to replace a master during a network partition: failover after a timeout,
     and election by a majority. Both runs use the same partition and workload.
     """
     timer = _SplitBrainRun(run, "wrong", "failover").result
     majority = _SplitBrainRun(run, "right", "majority").result
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
             *_split_brain_metrics(timer),
-            Figure(
+            Metric(
                 "writes discarded by a demoted master",
                 timer.discarded,
                 "writes",
@@ -97,32 +97,32 @@ def run_split_brain_experiment(run: PairRun) -> PairOutcome:
         ),
         right=_split_brain_metrics(majority),
         claims=(
-            check(
+            check_bound(
                 "timeout failover: two masters are active at the same time",
                 (in_seconds(timer.measures.dual_master_us), ">", 0, "s"),
                 of=(SPLIT_US // SECOND, "s of partition"),
             ),
-            check(
+            check_bound(
                 "timeout failover: acknowledged writes are lost",
-                (timer.lost_writes, ">", 0, "lost"),
+                (timer.lost_write_count, ">", 0, "lost"),
                 of=(timer.measures.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "election: no acknowledged write is lost",
-                (majority.lost_writes, "==", 0, "lost"),
+                (majority.lost_write_count, "==", 0, "lost"),
                 of=(majority.measures.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "election: only one master commits in each term",
                 (majority.committers, "==", 1, "master per term"),
                 of=(majority.committed, "commits"),
             ),
-            check(
+            check_bound(
                 "election: the minority acknowledges no writes",
                 (majority.small.acknowledged, "==", 0, "acknowledged"),
                 of=(majority.small.tried, "attempted"),
             ),
-            check(
+            check_bound(
                 "election: the majority accepts writes",
                 (majority.large.acknowledged, ">", 0, "acknowledged"),
                 of=(majority.large.tried, "attempted"),
@@ -131,29 +131,29 @@ def run_split_brain_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _split_brain_metrics(result: SplitBrainResult) -> tuple[Figure, ...]:
+def _split_brain_metrics(result: SplitBrainResult) -> tuple[Metric, ...]:
     small, large, measures = result.small, result.large, result.measures
     return (
-        Figure("acknowledged writes lost", result.lost_writes, "writes", code="lost-writes"),
-        Figure(
+        Metric("acknowledged writes lost", result.lost_write_count, "writes", code="lost-writes"),
+        Metric(
             "time with two masters",
             in_seconds(measures.dual_master_us),
             "s",
             code="dual-master-time",
         ),
-        Figure(
+        Metric(
             "acknowledged by the minority (2 nodes)",
             percent(small.acknowledged, small.tried),
             "%",
             code="minority-acknowledged",
         ),
-        Figure(
+        Metric(
             "acknowledged by the majority (3 nodes)",
             percent(large.acknowledged, large.tried),
             "%",
             code="majority-acknowledged",
         ),
-        Figure(
+        Metric(
             "longest outage",
             in_seconds(measures.longest_outage.duration_us),
             "s",
@@ -167,7 +167,7 @@ class _SplitBrainRun:
     partitions it while clients write, and measures the result.
     """
 
-    def __init__(self, run: PairRun, variant: Variant, kind: ArchitectureName) -> None:
+    def __init__(self, run: ExperimentRun, variant: Variant, kind: ArchitectureName) -> None:
         founders = tuple(f"n{number}" for number in range(1, NODES + 1))
         architecture = ArchitectureConfig(kind=kind, founders=founders)
         config = replace(QUIET, architecture=architecture)
@@ -177,7 +177,9 @@ class _SplitBrainRun:
         """Masters that committed writes in each term, according to the acknowledgements."""
         self._committed = 0
         self._writing = True
-        self._cluster = cluster = PairCluster(run, variant, NODES, config, self._masters.apply_fact)
+        self._cluster = cluster = ExperimentCluster(
+            run, variant, NODES, config, self._masters.apply_fact
+        )
         cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.log_step(f"all nodes follow master {master}")
@@ -193,7 +195,7 @@ class _SplitBrainRun:
         """Partition the cluster and heal it while clients write. Record the times of both events."""
         cluster, world = self._cluster, self._cluster.world
         for side in range(len(self._sides)):
-            self._write(side)
+            self._keep_writing(side)
         cluster.run(BEFORE_US)
         minority, majority = self._sides
         world.network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
@@ -202,7 +204,7 @@ class _SplitBrainRun:
             f"{' '.join(minority)} are partitioned from {' '.join(majority)}; clients write on both sides"
         )
         cluster.run(SPLIT_US)
-        leaders = [node.name for node in cluster.running() if node.policy.rule().leads]
+        leaders = [node.name for node in cluster.running_nodes() if node.policy.rule().leads]
         cluster.log_step(f"active masters after {SPLIT_US / SECOND:g} s: {' '.join(leaders)}")
         world.network.heal()
         self._healed_at = world.now
@@ -214,18 +216,20 @@ class _SplitBrainRun:
         cluster.wait_until_stable()
         cluster.log_step("the partition has healed, and all nodes follow one master")
 
-    def _write(self, side: int) -> None:
+    def _keep_writing(self, side_index: int) -> None:
         """Write a new key from a client on one side of the network partition. Also schedule that
         client's next write.
         """
         world = self._cluster.world
         if not self._writing:
             return
-        world.after(EVERY_US, lambda: self._write(side))
+        world.after(EVERY_US, lambda: self._keep_writing(side_index))
         number = len(self._operations) + 1
-        node = self._rng.choice(self._sides[side])
+        node = self._rng.choice(self._sides[side_index])
         key, value = f"answer {number}", f"of {node}"  # verbatim
-        op = ClientOperation(number, side, "write", key, world.now, value=value, node=NodeId(node))
+        op = ClientOperation(
+            number, side_index, "write", key, world.now, value=value, node=NodeId(node)
+        )
         self._operations.append(op)
         request = PutRequest(key.encode(), value.encode())
         world.ask(node, request, lambda response: self._on_response(op, response))

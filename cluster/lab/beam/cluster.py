@@ -20,16 +20,16 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
-from cluster.lab.beam.logs import limit_until_exit, read_tail
+from cluster.lab.beam.logs import cap_size_and_get_last_line, read_tail
 from cluster.lab.beam.network import BeamNetwork
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
-from cluster.lab.cleanup import mark_process
+from cluster.lab.cleanup import mark_process_for_cleanup
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
-from cluster.runtime.process import Ready, kill_child
-from cluster.values.faults import FaultOrder
+from cluster.runtime.process import StartedNode, kill_child
+from cluster.values.faults import FaultCommand
 from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
 
 START_TIMEOUT_S: Final = 120.0
@@ -67,8 +67,8 @@ def is_elixir_installed() -> bool:
     return all(shutil.which(program) is not None for program in ("elixir", "mix", "erl"))
 
 
-def unsupported_fault_message(order: FaultOrder) -> str:
-    return f"`{order}` is not supported: {UNSUPPORTED[order]}"
+def unsupported_fault_message(command: FaultCommand) -> str:
+    return f"`{command}` is not supported: {UNSUPPORTED[command]}"
 
 
 class BeamLab(Lab):
@@ -114,14 +114,14 @@ class BeamLab(Lab):
         self.check_requirements()
         self._cleanup = CleanupProcess()
         self._cleanup.register_directory(self.root)
-        self._cleanup.register_variable(f"{RUN_VARIABLE}={self.root}")
-        self._cleanup.register_mark(self._mark)
+        self._cleanup.register_processes_by_env(f"{RUN_VARIABLE}={self.root}")
+        self._cleanup.register_processes_by_marker(self._mark)
         self.root.mkdir(mode=0o700)
         self.cookie_file.touch(0o600)
         self.cookie_file.write_text(secrets.token_hex(16))
         hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
         (self.root / "inetrc").write_text(hosts)
-        self.observer_port = await self.network.port_mapper(None)
+        self.observer_port = await self.network.epmd_port(None)
         # Waiting for Mix on a pipe would also wait for every program that inherits the pipe.
         log = self.root / "compile.log"
         with log.open("ab") as output, log.open("rb") as printed:
@@ -135,7 +135,7 @@ class BeamLab(Lab):
         if process.returncode:
             raise StartError("The project did not compile.", kind="not-compiled")
 
-    async def start(self) -> tuple[Ready, ...]:
+    async def start(self) -> tuple[StartedNode, ...]:
         """Start all nodes, after compiling the project if necessary, and wait for its applications.
 
         On failure, stop the cluster and raise `LabError`.
@@ -157,7 +157,7 @@ class BeamLab(Lab):
         name = NodeId(f"client{len(self._helpers)}@{self.beam.host}")
         flags = f"-nocookie {self._erl_flags()} -hidden"
         command = ["elixir", "--erl", flags, *_RUN, "--no-start", script]
-        variables = self._node_variables(name, self.observer_port)
+        variables = self._node_environment(name, self.observer_port)
         self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, DEVNULL))
         return self._helpers[-1]
 
@@ -166,17 +166,17 @@ class BeamLab(Lab):
         await super().stop()
         await self.network.close()
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command, in which `nK` also stands for the node with the number K."""
         if order in UNSUPPORTED:
             raise LabError(unsupported_fault_message(order), kind="unsupported-order")
         numbered = {f"n{node.number}": node.name for node in self.nodes.all()}
         return await super().inject(order, *(numbered.get(name, name) for name in nodes))
 
-    def log_of(self, name: NodeId) -> Path:
+    def log_path(self, name: NodeId) -> Path:
         return self.root / name / "log"
 
-    def shell_of(self, name: NodeId) -> Path:
+    def remote_shell_path(self, name: NodeId) -> Path:
         """Return the path of a script that opens a remote `iex` shell on a node."""
         return self.root / f"iex-{name.partition('@')[0]}"
 
@@ -189,11 +189,11 @@ class BeamLab(Lab):
         del seeds
         assert self._cleanup is not None
         self._save_members()
-        ready, log = node.data / "ready", self.log_of(node.name)
+        ready, log = node.data / "ready", self.log_path(node.name)
         ready.write_bytes(b"")
         if node.name not in self.ports:
             self.ports[node.name] = self._choose_port(node.number)
-        variables = self._node_variables(node.name, await self.network.port_mapper(node.name)) | {
+        variables = self._node_environment(node.name, await self.network.epmd_port(node.name)) | {
             "PORT": str(self.ports[node.name]),
             "MASTERLESS_NODE": str(node.number),
             "MASTERLESS_READY": str(ready),
@@ -221,13 +221,17 @@ class BeamLab(Lab):
             self._cleanup.unregister(process.pid)
             raise
         self._write_shell_script(node.name, os.fsdecode(ready.read_bytes()[:-1]))
-        started = Ready(node.name, process.pid, UNKNOWN_ADDRESS, UNKNOWN_ADDRESS, str(node.data))
-        return NodeProcess(process, started, asyncio.create_task(limit_until_exit(log, process)))
+        started = StartedNode(
+            node.name, process.pid, UNKNOWN_ADDRESS, UNKNOWN_ADDRESS, str(node.data)
+        )
+        return NodeProcess(
+            process, started, asyncio.create_task(cap_size_and_get_last_line(log, process))
+        )
 
-    def _choose_port(self, number: int) -> int:
+    def _choose_port(self, node_number: int) -> int:
         """Return a free port, or count up from the user's own `PORT`."""
         if first := os.getenv("PORT"):
-            return int(first) + number - 1
+            return int(first) + node_number - 1
         for port in secrets.SystemRandom().sample(PORTS, 100):
             with suppress(OSError), socket.create_server((LOOPBACK, port)):
                 if port not in self.ports.values():
@@ -238,29 +242,29 @@ class BeamLab(Lab):
         tick = f"-kernel net_ticktime {self.beam.tick_s}" if self.beam.tick_s else ""
         return "-kernel inet_dist_use_interface {127,0,0,1} " + tick
 
-    def _node_variables(self, name: NodeId, port_mapper: int) -> dict[str, str]:
+    def _node_environment(self, name: NodeId, epmd_port: int) -> dict[str, str]:
         variables = {"MASTERLESS_NAME": name, "MASTERLESS_NODES": ",".join(self.nodes.names())}
-        return variables | self._network_variables(port_mapper)
+        return variables | self._network_environment(epmd_port)
 
-    def _network_variables(self, port_mapper: int) -> dict[str, str]:
+    def _network_environment(self, epmd_port: int) -> dict[str, str]:
         hosts = {"ERL_INETRC": str(self.root / "inetrc")} if self.beam.host != LOOPBACK else {}
-        return hosts | {"ERL_EPMD_PORT": str(port_mapper)}
+        return hosts | {"ERL_EPMD_PORT": str(epmd_port)}
 
     def _write_shell_script(self, name: NodeId, search_path: str) -> None:
-        """Write the script for `shell_of`. `iex` reads the cookie from its home directory."""
-        variables = self._network_variables(self.observer_port)
+        """Write the script for `remote_shell_path`. `iex` reads the cookie from its home directory."""
+        variables = self._network_environment(self.observer_port)
         variables |= {"HOME": str(self.root), "PATH": search_path, RUN_VARIABLE: str(self.root)}
         flags = f"{self._erl_flags()} -hidden -start_epmd false"
         command = ["env", *map("=".join, variables.items()), "iex", "--erl", flags]
         command += ["--remsh", name, "--name" if "." in self.beam.host else "--sname"]
-        script = self.shell_of(name)
+        script = self.remote_shell_path(name)
         script.write_text(f"#!/bin/sh\nexec {shlex.join(command)} remsh$$@{self.beam.host}\n")
         script.chmod(0o700)
 
     async def _spawn(
         self,
         command: list[str],
-        variables: dict[str, str],
+        environment: dict[str, str],
         stdin: int,
         stdout: int | IO[bytes],
         stderr: int = STDOUT,
@@ -273,7 +277,7 @@ class BeamLab(Lab):
             "MIX_OS_CONCURRENCY_LOCK": "0",  # The lock would leave files behind.
             "ERL_CRASH_DUMP": os.devnull,
         }
-        own = {**self.beam.environment, **variables, RUN_VARIABLE: str(self.root)}
+        own = {**self.beam.environment, **environment, RUN_VARIABLE: str(self.root)}
         process = await asyncio.create_subprocess_exec(
             *command,
             cwd=self.beam.project,
@@ -282,7 +286,7 @@ class BeamLab(Lab):
             stdout=stdout,
             stderr=stderr,
             start_new_session=True,  # Only the launcher handles Ctrl-C.
-            preexec_fn=partial(mark_process, self._mark),
+            preexec_fn=partial(mark_process_for_cleanup, self._mark),
         )
         self._cleanup.register(process.pid)
         return process

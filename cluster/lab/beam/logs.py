@@ -16,26 +16,26 @@ TAIL_BYTES: Final = 64 * 2**10
 _COLOUR: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 
 
-def read_tail(path: Path, start: int = 0) -> list[str]:
-    """Return the last lines of a log after the offset `start`, without colour codes."""
+def read_tail(path: Path, start_offset: int = 0) -> list[str]:
+    """Return the last lines of a log after the offset `start_offset`, without colour codes."""
     try:
         with path.open("rb") as file:
-            file.seek(max(start, file.seek(0, os.SEEK_END) - TAIL_BYTES))
+            file.seek(max(start_offset, file.seek(0, os.SEEK_END) - TAIL_BYTES))
             return _COLOUR.sub("", file.read(TAIL_BYTES).decode(errors="replace")).splitlines()
     except OSError:
         return []
 
 
-def _trim(path: Path) -> None:
+def _truncate_if_too_large(path: Path) -> None:
     with suppress(OSError):
         if path.stat().st_size > LOG_BYTES_MAX:
             path.write_text("\n".join([*read_tail(path), ""]))
 
 
-async def limit_until_exit(path: Path, process: Process) -> deque[str]:
+async def cap_size_and_get_last_line(path: Path, process: Process) -> deque[str]:
     """Cut a log down to its tail whenever it is too large. Return its last line after the exit."""
     while process.returncode is None:
-        _trim(path)
+        _truncate_if_too_large(path)
         with suppress(TimeoutError):
             await asyncio.wait_for(process.wait(), 1)
     return deque(filter(None, read_tail(path)), maxlen=1)

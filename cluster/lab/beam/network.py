@@ -61,13 +61,13 @@ class BeamNetwork(LabLinks):
         return bool(self._cuts.acts)
 
     @property
-    def silence_s(self) -> float:
+    def max_injected_delay_s(self) -> float:
         """The longest time for which the current faults hold back a message, in seconds."""
         return math.inf if self.has_cuts else max(self._delays_ms.values(), default=0) / 1_000
 
-    async def port_mapper(self, node: NodeId | None) -> int:
+    async def epmd_port(self, node: NodeId | None) -> int:
         """Return the port of a node's port mapper. With None, return the one for observers."""
-        return await self._listen(node, partial(self._serve_port_mapper, node))
+        return await self._get_or_open_port(node, partial(self._serve_port_mapper, node))
 
     async def close(self) -> None:
         for server in self._servers:
@@ -80,31 +80,31 @@ class BeamNetwork(LabLinks):
         async with self._faults_changed:
             self._faults_changed.notify_all()
 
-    async def _heal_faults_of_other_clients(self) -> bool:
+    async def _try_heal_external_faults(self) -> bool:
         return False
 
-    def is_open(self, sender: NodeId, receiver: NodeId) -> bool:
+    def is_link_up(self, sender: NodeId, receiver: NodeId) -> bool:
         one_way = self._cuts.one_way_targets_of(sender)
         return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
 
     async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
-        if not self.is_open(sender, receiver):
+        if not self.is_link_up(sender, receiver):
             async with self._faults_changed:
-                await self._faults_changed.wait_for(partial(self.is_open, sender, receiver))
+                await self._faults_changed.wait_for(partial(self.is_link_up, sender, receiver))
 
-    async def _listen(self, key: object, handle: _Handler) -> int:
+    async def _get_or_open_port(self, listener_id: object, handler: _Handler) -> int:
         async def serve(reader: StreamReader, writer: StreamWriter) -> None:
             with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
-                await handle(reader, writer)
+                await handler(reader, writer)
 
         def accept(reader: StreamReader, writer: StreamWriter) -> None:
             self._connections.spawn(serve(reader, writer))
 
-        if key not in self._ports:
+        if listener_id not in self._ports:
             server = await asyncio.start_server(accept, LOOPBACK, 0)
             self._servers.append(server)
-            self._ports[key] = server.sockets[0].getsockname()[1]
-        return self._ports[key]
+            self._ports[listener_id] = server.sockets[0].getsockname()[1]
+        return self._ports[listener_id]
 
     async def _serve_port_mapper(
         self, node: NodeId | None, reader: StreamReader, writer: StreamWriter
@@ -124,36 +124,42 @@ class BeamNetwork(LabLinks):
                 if self._registered.get(name) is entry:
                     del self._registered[name]
         elif kind == LOOK_UP:
-            writer.write(await self._look_up(node, body, reader))
+            writer.write(await self._epmd_lookup_response(node, body, reader))
         elif kind == LIST_NAMES:
             lines = (b"name %s at port %d\n" % (n, r.port) for n, r in self._registered.items())
             writer.write(self._ports[node].to_bytes(4) + b"".join(lines))
 
-    async def _look_up(self, node: NodeId | None, name: bytes, reader: StreamReader) -> bytes:
+    async def _epmd_lookup_response(
+        self, requester: NodeId | None, target_name: bytes, reader: StreamReader
+    ) -> bytes:
         """Return the response to a lookup.
 
         Across a cut, there is no response until the heal, and the lookup then fails. The messages
         that were queued for this attempt are dropped, as they are when an attempt times out.
         """
-        entry = self._registered.get(name)
-        if entry is None or node is None:
+        entry = self._registered.get(target_name)
+        if entry is None or requester is None:
             return FOUND + entry.port.to_bytes(2) + entry.details if entry else NOT_FOUND
-        link = ((node, entry.node), (entry.node, node))
-        if not all(starmap(self.is_open, link)):
-            await _first_of(asyncio.gather(*starmap(self._wait_for_link, link)), reader.read(1))
+        link = ((requester, entry.node), (entry.node, requester))
+        if not all(starmap(self.is_link_up, link)):
+            await _wait_for_first(
+                asyncio.gather(*starmap(self._wait_for_link, link)), reader.read(1)
+            )
             return NOT_FOUND
-        port = await self._listen((node, name), partial(self._serve_proxy, node, name))
+        port = await self._get_or_open_port(
+            (requester, target_name), partial(self._serve_proxy, requester, target_name)
+        )
         return FOUND + port.to_bytes(2) + entry.details
 
     async def _serve_proxy(
-        self, node: NodeId, name: bytes, reader: StreamReader, writer: StreamWriter
+        self, source: NodeId, target_name: bytes, reader: StreamReader, writer: StreamWriter
     ) -> None:
-        if (peer := self._registered.get(name)) is not None:
+        if (peer := self._registered.get(target_name)) is not None:
             peer_reader, peer_writer = await asyncio.open_connection(LOOPBACK, peer.port)
             with closing(peer_writer):
-                await _first_of(
-                    self._forward(node, peer.node, reader, peer_writer),
-                    self._forward(peer.node, node, peer_reader, writer),
+                await _wait_for_first(
+                    self._forward(source, peer.node, reader, peer_writer),
+                    self._forward(peer.node, source, peer_reader, writer),
                 )
 
     async def _forward(
@@ -189,7 +195,7 @@ class BeamNetwork(LabLinks):
             receiving.cancel()
 
 
-async def _first_of(*awaitables: Awaitable[object]) -> None:
+async def _wait_for_first(*awaitables: Awaitable[object]) -> None:
     """Wait until one of the awaitables has finished, and cancel the remaining ones."""
     futures = [asyncio.ensure_future(each) for each in awaitables]
     try:

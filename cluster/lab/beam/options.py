@@ -41,7 +41,7 @@ class BeamOptions(Struct, frozen=True):
         return next((name.partition("@")[2] for name in self.names if "@" in name), LOOPBACK)
 
     @property
-    def detection_s(self) -> float:
+    def failure_detection_s(self) -> float:
         """The longest time that a node needs to detect a silent peer, in seconds."""
         return (self.tick_s or OTP_TICK_S) * 1.25
 

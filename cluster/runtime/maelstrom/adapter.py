@@ -87,7 +87,7 @@ def make_node_config(replicas: int, flush_ms: int) -> Config:
 
 
 Workload = Literal["echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter"]
-Answer = dict[str, object]
+ReplyBody = dict[str, object]
 
 STORAGE_WORKLOADS: Final = frozenset({"g-set", "g-counter", "pn-counter"})
 """Workloads that use the replicated store."""
@@ -173,7 +173,7 @@ class MaelstromAdapter:
             return self._init_due if due is None else min(due, self._init_due)
         return due
 
-    def tick(self, now: int) -> list[bytes]:
+    def run_timers_and_get_output(self, now: int) -> list[bytes]:
         """Fire the timers that are due at `now`, and return the lines to send."""
         self._now = now
         if self._host is not None:
@@ -212,12 +212,12 @@ class MaelstromAdapter:
     def _send(self, to: str, packet: Packet) -> None:
         self._out.append(encode(self._name, to, {"type": PEER, "packet": encode_packet(packet)}))
 
-    def _reply(self, line: MaelstromMessage, body: Answer) -> None:
-        answer = {"type": f"{line.body.type}_ok", "in_reply_to": line.body.msg_id, **body}
-        self._out.append(encode(self._name, line.src, answer))
+    def _reply(self, request: MaelstromMessage, body: ReplyBody) -> None:
+        answer = {"type": f"{request.body.type}_ok", "in_reply_to": request.body.msg_id, **body}
+        self._out.append(encode(self._name, request.src, answer))
 
     def _send_error(self, to: str, msg_id: int | None, code: Code, text: str) -> None:
-        body: Answer = {"type": "error", "in_reply_to": msg_id, "code": int(code), "text": text}
+        body: ReplyBody = {"type": "error", "in_reply_to": msg_id, "code": int(code), "text": text}
         self._out.append(encode(self._name, to, body))
 
     # --- init -----------------------------------------------------------------------------------
@@ -290,12 +290,12 @@ class MaelstromAdapter:
                     KEY, SetAdd((element_from_json(required_field(body.element, "element")),))
                 )
             case "add", "g-counter" | "pn-counter":
-                return UpdateRequest(KEY, CounterAdd(self._validate_delta(body)))
+                return UpdateRequest(KEY, CounterAdd(self._parse_counter_delta(body)))
             case _:
                 text = f"the {self._workload} workload does not support {body.type!r} messages"
                 raise AdapterError(Code.NOT_SUPPORTED, text)
 
-    def _validate_delta(self, body: Body) -> int:
+    def _parse_counter_delta(self, body: Body) -> int:
         delta = body.delta
         if isinstance(delta, UnsetType):
             raise AdapterError(Code.MALFORMED_REQUEST, "'delta' is missing")
@@ -305,11 +305,11 @@ class MaelstromAdapter:
             )
         return delta
 
-    def _respond(self, line: MaelstromMessage, response: Response) -> None:
+    def _respond(self, request: MaelstromMessage, response: Response) -> None:
         try:
-            self._reply(line, to_reply_body(response, self._workload))
+            self._reply(request, to_reply_body(response, self._workload))
         except AdapterError as error:
-            self._send_error(line.src, line.body.msg_id, error.code, str(error))
+            self._send_error(request.src, request.body.msg_id, error.code, str(error))
 
 
 def required_field(field: Raw | UnsetType, name: str) -> Raw:
@@ -337,7 +337,7 @@ def element_to_json(element: object) -> object:
     return Raw(element.encode()) if isinstance(element, str) else element
 
 
-def to_reply_body(response: Response, workload: Workload) -> Answer:
+def to_reply_body(response: Response, workload: Workload) -> ReplyBody:
     """Convert the node's response to a Maelstrom reply body. Raise `AdapterError` if the request
     failed.
     """

@@ -156,8 +156,8 @@ class MaelstromHost:
     def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
         self._feed_input(Booted(tuple(map(address_of, seeds)), pid), now)
 
-    def on_packet(self, packet: Packet, source: str, size: int, now: int) -> None:
-        self._feed_input(Received(packet, address_of(source), size), now)
+    def on_packet(self, packet: Packet, source: str, size_bytes: int, now: int) -> None:
+        self._feed_input(Received(packet, address_of(source), size_bytes), now)
 
     def submit(self, request: Request, on_response: ResponseCallback, now: int) -> None:
         """Submit a request. `on_response` is called once with the response, possibly before this method

@@ -12,6 +12,7 @@ import sys
 from random import Random
 from typing import Final
 
+from cluster.errors import ExitStatus
 from cluster.runtime.clock import now
 from cluster.runtime.maelstrom.adapter import MaelstromAdapter, Workload
 
@@ -26,7 +27,7 @@ def log_error(text: str) -> None:
     print(text, file=sys.stderr, flush=True)  # noqa: T201
 
 
-def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
+def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> ExitStatus:
     """Run a Maelstrom node until standard input is closed, and return the exit status."""
     adapter = MaelstromAdapter(
         workload,
@@ -58,7 +59,7 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
             for line in lines:
                 if line.strip():
                     output += adapter.handle_line(bytes(line), now())
-        output += adapter.tick(now())
+        output += adapter.run_timers_and_get_output(now())
         if output:
             _write(b"".join(output))
     log_error(f"the node stopped: {adapter.halt_reason}")

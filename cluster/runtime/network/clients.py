@@ -39,7 +39,7 @@ _OVERLOAD: Final = Refusal(
 )
 
 
-class AnswerReceiver(Protocol):
+class ResponseReceiver(Protocol):
     """The receiver of responses to submitted requests."""
 
     def answer(self, request_id: RequestId, response: Response, /) -> None:
@@ -52,7 +52,7 @@ class RequestSink(Protocol):
 
     def next_request(self) -> RequestId: ...
 
-    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
         """Submit a batch of requests. The responses go to `receiver`, possibly before this method
         returns.
         """
@@ -68,7 +68,7 @@ class RequestSink(Protocol):
 
 
 class ClientConnection:
-    """A client's TCP connection to the node. It implements `FrameReader` and `AnswerReceiver`."""
+    """A client's TCP connection to the node. It implements `FrameReader` and `ResponseReceiver`."""
 
     def __init__(
         self, stream: FramedStream, node: RequestSink, cluster: str, name: NodeId, epoch: int
@@ -119,8 +119,8 @@ class ClientConnection:
         self._node.client_gone()
 
     def _send(
-        self, number: int, response: WriteResponse | ReadResponse | RoomResponse | Refusal
+        self, call_id: int, response: WriteResponse | ReadResponse | RoomResponse | Refusal
     ) -> None:
-        body = ClientAnswer(number, response, compound=True)
+        body = ClientAnswer(call_id, response, compound=True)
         packet = Packet(self._cluster, self._name, self._epoch, 0, 0, False, body)
         self._stream.write(packet)

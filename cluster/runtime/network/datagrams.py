@@ -24,7 +24,7 @@ from cluster.runtime.network.receivers import (
     INCOMING_CUT,
     NO_SECRET_HERE,
     OUTGOING_CUT,
-    CodedDetail,
+    MessageWithCode,
     PacketReceiver,
 )
 from cluster.runtime.network.sent_bytes import SentByteCounters
@@ -47,7 +47,7 @@ class DatagramReceiver(PacketReceiver, Protocol):
         ...
 
 
-class Datagrams(asyncio.DatagramProtocol):
+class UdpTransport(asyncio.DatagramProtocol):
     """One node's UDP socket."""
 
     def __init__(
@@ -87,14 +87,14 @@ class Datagrams(asyncio.DatagramProtocol):
                 detail = "outgoing packet dropped by injected loss"
                 self._receiver.rejected("loss", to or address, detail)
                 return
-            delay_us = faults.delay_for_packet_us(to, address, stream=False)
+            delay_us = faults.delay_for_packet_us(to, address, is_tcp=False)
             if delay_us:
                 loop = asyncio.get_running_loop()
-                loop.call_later(delay_us / 1e6, self._put, data, destination, to)
+                loop.call_later(delay_us / 1e6, self._encrypt_and_send, data, destination, to)
                 return
-        self._put(data, destination, to)
+        self._encrypt_and_send(data, destination, to)
 
-    def _put(self, data: bytes, destination: HostAndPort, to: NodeId) -> None:
+    def _encrypt_and_send(self, data: bytes, destination: HostAndPort, to: NodeId) -> None:
         sealed = data if self._seal is None else self._seal.encrypt(data, destination, to)
         self._send_raw(sealed, destination)
 
@@ -118,7 +118,7 @@ class Datagrams(asyncio.DatagramProtocol):
         changed.
         """
         if self._seal is not None:
-            self._seal.refresh(changed=changed)
+            self._seal.run_maintenance(secrets_changed=changed)
 
     def close(self) -> None:
         if self._transport is not None:
@@ -135,7 +135,7 @@ class Datagrams(asyncio.DatagramProtocol):
         source = format_address(*sender_address)
         receiver = self._receiver
         try:
-            plaintext = data if self._seal is None else self._seal.open(data, sender_address)
+            plaintext = data if self._seal is None else self._seal.decrypt(data, sender_address)
             if plaintext is None:
                 return
             if len(plaintext) > PACKET_BYTES_MAX:
@@ -146,7 +146,7 @@ class Datagrams(asyncio.DatagramProtocol):
         except SealError as error:
             # A node receives its own datagrams if it has taken over a dead member's address.
             reason = "unknown" if error.code == "reflected" else "secret"
-            receiver.rejected(reason, source, CodedDetail(str(error), error.code))
+            receiver.rejected(reason, source, MessageWithCode(str(error), error.code))
             return
         except MalformedMessageError as error:
             if self._seal is None and data[:1] == DATAGRAM_MARK:

@@ -60,21 +60,23 @@ async def _await_handshake(stream: FramedStream, step: Awaitable[object]) -> Non
 
 
 class Dialler:
-    """Opens a node's outgoing connections. `greeting` returns the node's encoded `Hello`."""
+    """Opens a node's outgoing connections. `encode_hello` returns the node's encoded `Hello`."""
 
     def __init__(
         self,
         new_stream: Callable[[], FramedStream],
-        greeting: Callable[[], bytes],
+        encode_hello: Callable[[], bytes],
         faults: TransportFaults,
     ) -> None:
         self._new_stream = new_stream
-        self._greeting = greeting
+        self._greeting = encode_hello
         self._faults = faults
         self._attempts: dict[PeerLink, tuple[int, asyncio.Task[FramedStream]]] = {}
         """The start time and task of each connection attempt in progress."""
 
-    async def connect(self, peer: PeerLink) -> tuple[FramedStream, list[memoryview]]:
+    async def connect_and_read_first_frames(
+        self, peer: PeerLink
+    ) -> tuple[FramedStream, list[memoryview]]:
         """Connect to a peer, and return the connection and the frames that have already arrived."""
         stream = await self._attempt_connection(peer)
         stream.write(self._greeting())
@@ -120,7 +122,7 @@ class Dialler:
         async with asyncio.timeout(DIAL_TIMEOUT_S):
             _, stream = await loop.create_connection(self._new_stream, host, port)
         await _await_handshake(stream, stream.greeted)
-        if stream.to_itself:
+        if stream.is_self_connection:
             stream.abort()
             raise ConnectionRefusedError
         return stream

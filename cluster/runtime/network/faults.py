@@ -107,7 +107,7 @@ class TransportFaults:
                 healed.append((kind, tuple(NodeId(peer) for peer in ended if peer != EVERYONE)))
         return tuple(healed)
 
-    def in_force(self) -> ActiveFaultDescriptions:
+    def describe_active(self) -> ActiveFaultDescriptions:
         """Describe every active fault, in a stable order.
 
         The descriptions are sent in facts, and earlier releases parse those of losses and delays.
@@ -124,7 +124,7 @@ class TransportFaults:
         ]  # verbatim
         return tuple(descriptions)
 
-    def fault_amounts_by_peer(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
+    def loss_or_delay_by_peer(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
         """Return the injected amount for each peer: a percentage for "loss", or milliseconds for
         "delay". The result is empty for other kinds of faults.
         """
@@ -154,12 +154,12 @@ class TransportFaults:
         lossy = _rule_for_peer(self._loss, name, address)
         return bool(lossy or _rule_for_peer(self._delay_us, name, address))
 
-    def delay_for_packet_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
+    def delay_for_packet_us(self, name: NodeId, address: Address, *, is_tcp: bool) -> int:
         """Return the injected delay for one packet in microseconds, including any TCP
         retransmissions.
         """
         delay_us = _rule_for_peer(self._delay_us, name, address) or 0
-        if stream:
+        if is_tcp:
             fraction = _rule_for_peer(self._loss, name, address) or 0.0
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):

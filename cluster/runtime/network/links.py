@@ -163,7 +163,7 @@ class PeerLinks:
         framed = encode_frame(packet)
         self.sent_bytes.add(packet, len(framed))
         if stream is None:
-            if peer.enqueue(framed, _required_recipient(to, packet)) and not peer.dialling:
+            if peer.try_enqueue(framed, _required_recipient(to, packet)) and not peer.dialling:
                 self._dial(peer)
         elif faults.is_cut(peer.name, address, "out"):
             self._events.rejected("cut", peer.name or address, OUTGOING_CUT)
@@ -180,10 +180,10 @@ class PeerLinks:
         real one doesn't.
         """
         faults = self._faults
-        delay = faults.delay_for_packet_us(peer.name, peer.address, stream=False)
+        delay = faults.delay_for_packet_us(peer.name, peer.address, is_tcp=False)
         if stream.held_until > clock.now() + delay:
             return delay
-        return faults.delay_for_packet_us(peer.name, peer.address, stream=True)
+        return faults.delay_for_packet_us(peer.name, peer.address, is_tcp=True)
 
     def on_faults_changed(self) -> None:
         """Shorten the pending delays of connections whose injected faults were healed.
@@ -193,7 +193,7 @@ class PeerLinks:
         """
         for stream, peer in self._peer_by_stream.items():
             if peer is not None and not self._faults.has_loss_or_delay(peer.name, peer.address):
-                stream.shorten_delays(RETRANSMIT_US)
+                stream.cap_injected_delays(RETRANSMIT_US)
 
     def streams(self) -> list[FramedStream]:
         return list(self._peer_by_stream)
@@ -210,7 +210,7 @@ class PeerLinks:
     def close_revoked_connections(self) -> None:
         """Abort the connections that use a revoked secret. Peers and clients then reconnect."""
         for stream in (*self.streams(), *self._clients):
-            if stream.revoked:
+            if stream.uses_revoked_secret:
                 stream.abort()
 
     async def close(self) -> None:
@@ -236,33 +236,33 @@ class PeerLinks:
         peer = self._peers[address] = PeerLink(address, self._own_address)
         return peer
 
-    def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
+    def _dial(self, peer: PeerLink, *, is_probe: bool = False) -> None:
         if self._closing:
             return
         peer.dialling = True
-        self._dials.spawn(self._run_dial(peer, check_only=check_only))
+        self._dials.spawn(self._run_dial(peer, is_probe=is_probe))
 
-    async def _run_dial(self, peer: PeerLink, *, check_only: bool) -> None:
+    async def _run_dial(self, peer: PeerLink, *, is_probe: bool) -> None:
         """Wait for the backoff delay, connect to the peer, and handle the result."""
         wait_us = peer.not_before - clock.now()
         if wait_us > 0:
             await asyncio.sleep(wait_us / 1e6)
         try:
-            stream, received = await self._dialler.connect(peer)
+            stream, received = await self._dialler.connect_and_read_first_frames(peer)
         except OSError as error:
             reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
             code = _DIAL_ERRORS.get(error.errno, "")
-            self._on_dial_failed(peer, reason, code, check_only=check_only)
+            self._on_dial_failed(peer, reason, code, is_probe=is_probe)
         except Exception:
             # A dial changes no state of the node, so the node can continue.
             LOG.exception("could not connect to %s because of an internal error:", peer.address)
-            self._on_dial_failed(peer, "closed", check_only=check_only)
+            self._on_dial_failed(peer, "closed", is_probe=is_probe)
         else:
             self._on_dial_succeeded(peer, stream, received)
 
     def on_peer_datagram(self, name: NodeId, address: Address) -> None:
         """Handle a datagram from a peer, which shows that the path to the peer works."""
-        if (probed_at := self._reachability.datagram_received(name)) is not None:
+        if (probed_at := self._reachability.record_datagram_and_get_address(name)) is not None:
             self._probe_tcp_connectivity(name, probed_at)
         self._dialler.restart_stalled_connect(name, address)
 
@@ -275,27 +275,27 @@ class PeerLinks:
             return
         if clock.now() >= peer.not_before + CHECK_AGAIN_US:
             peer.name = name
-            self._dial(peer, check_only=True)
+            self._dial(peer, is_probe=True)
 
     def _on_dial_succeeded(
-        self, peer: PeerLink, stream: FramedStream, received: list[memoryview]
+        self, peer: PeerLink, stream: FramedStream, received_frames: list[memoryview]
     ) -> None:
         peer.dialling = False
         if stream.closed:
             self._on_dial_failed(peer, "closed")
             return
         self._monitor.watch_connection(stream, peer)
-        peer.add(stream, dialled=True)
+        peer.swap_stream(stream, outgoing=True)
         cut = self._faults.is_cut(peer.name, peer.address, "out")
         for framed in peer.take_queued_frames(stream.peer_name):
             if not cut:
                 stream.write(framed)
         peer.close_redundant_when_idle()
-        if received:
-            self.frames(stream, received)
+        if received_frames:
+            self.frames(stream, received_frames)
 
     def _on_dial_failed(
-        self, peer: PeerLink, reason: LossReason, error: str = "", *, check_only: bool = False
+        self, peer: PeerLink, reason: LossReason, error: str = "", *, is_probe: bool = False
     ) -> None:
         peer.dialling = False
         peer.not_before = clock.now() + DIAL_AGAIN_US
@@ -308,7 +308,7 @@ class PeerLinks:
         self._record_failure(peer, error or reason)
         if reason == "refused":
             peer.answers = False  # The peer may restart with an older release.
-        if dropped or not check_only:
+        if dropped or not is_probe:
             self._events.link_lost(peer.address, reason)
 
     def _record_failure(self, peer: PeerLink, error: str) -> None:
@@ -350,7 +350,7 @@ class PeerLinks:
     def ended(self, stream: FramedStream) -> None:
         """Handle a closed connection. If it was the peer's last one, report the loss and redial."""
         peer = self._peer_by_stream.pop(stream, None)
-        if peer is None or not peer.remove(stream) or self._closing:
+        if peer is None or not peer.remove_and_check_if_last(stream) or self._closing:
             return
         if self._faults.active and self._faults.is_cut_either_way(peer.name, peer.address):
             return  # An injected cut also hides the closing of a connection.
@@ -403,7 +403,7 @@ class PeerLinks:
                     return
                 stream.reader = reader
                 self._clients.add(stream)
-                stream.restrict(CLIENT_FRAME_BYTES_MAX)
+                stream.limit_frame_size(CLIENT_FRAME_BYTES_MAX)
                 reader.frames(stream, frames)
             case _:
                 stream.reject("unknown", "did not identify itself as a node or a client")
@@ -422,8 +422,8 @@ class PeerLinks:
         stream.compound = hello.compound
         self._monitor.watch_connection(stream, peer)
         if hello.answers:
-            stream.write_answer(self._encode_hello_frame())
-        replaced = peer.add(stream, dialled=False)
+            stream.write_expecting_no_reply(self._encode_hello_frame())
+        replaced = peer.swap_stream(stream, outgoing=False)
         if replaced is not None:
             self._peer_by_stream.pop(replaced, None)
             replaced.abort()
@@ -441,9 +441,9 @@ class PeerLinks:
             advertised_link = self._peers.get(hello.address) or self._new_peer_link(hello.address)
             if advertised_link is not None:
                 dialled = peer.dialled is stream
-                peer.remove(stream)
+                peer.remove_and_check_if_last(stream)
                 self._peer_by_stream[stream] = advertised_link
-                replaced = advertised_link.add(stream, dialled=dialled)
+                replaced = advertised_link.swap_stream(stream, outgoing=dialled)
                 if replaced is not None:
                     self._peer_by_stream.pop(replaced, None)
                     replaced.close()
@@ -458,7 +458,7 @@ class PeerLinks:
         self._hello = replace(self._hello, body=Hello(own_address, answers=True, compound=True))
         for stream, peer in self._peer_by_stream.items():
             if peer is not None and peer.answers:
-                stream.write_answer(self._encode_hello_frame())
+                stream.write_expecting_no_reply(self._encode_hello_frame())
 
     def _encode_hello_frame(self) -> bytes:
         return encode_frame(replace(self._hello, identity=self._identity))

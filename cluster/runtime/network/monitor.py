@@ -42,12 +42,12 @@ class LinkMonitor:
     def __init__(
         self,
         peer_by_stream: dict[FramedStream, PeerLink | None],
-        greeting: Callable[[], bytes],
+        encode_hello: Callable[[], bytes],
         faults: TransportFaults,
         reachability: ReachabilityDetector,
     ) -> None:
         self._peer_by_stream = peer_by_stream
-        self._greeting = greeting
+        self._greeting = encode_hello
         self._faults = faults
         self._reachability = reachability
         self._stopped = False
@@ -57,7 +57,7 @@ class LinkMonitor:
     def watch_connection(self, stream: FramedStream, peer: PeerLink) -> None:
         """Assign a connection to a peer, and start the periodic check if it is not running yet."""
         self._peer_by_stream[stream] = peer
-        stream.keep_alive()
+        stream.enable_tcp_keepalive()
         if self._check_timer is None:
             self._check_due = clock.now()
             self._check_connections()
@@ -79,7 +79,7 @@ class LinkMonitor:
             self._record_traffic(stream, peer, now)
             cut = self._faults.is_cut(peer.name, peer.address, "out")
             if stream.owes_answer and peer.answers and not cut:
-                stream.write_answer(self._greeting())
+                stream.write_expecting_no_reply(self._greeting())
             if was_paused and stream.unanswered:
                 stream.unanswered = now  # The response may still be in the socket buffer.
             elif peer.answers:
@@ -94,7 +94,7 @@ class LinkMonitor:
         if peer.heard:
             peer.heard = False
             self._reachability.record_tcp_received(peer.name, now)
-        if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue()) is None:
+        if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue_state()) is None:
             return
         segment_bytes = min(stream.largest_write, queue.segment_bytes_max)
         stream.stalled = (

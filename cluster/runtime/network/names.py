@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.errors import ErrorText
 from cluster.inputs import NamesChanged
 from cluster.runtime.network.addresses import (
     BindError,
@@ -37,7 +38,7 @@ OWN_NAME_TIMEOUT_S: Final = 30.0
 SEEDS_MAX: Final = 64
 
 
-class Names(Struct, frozen=True):
+class ConfiguredAddresses(Struct, frozen=True):
     """A node's advertised addresses and seeds, each of which may contain a host name."""
 
     gossip: str
@@ -50,40 +51,44 @@ class Names(Struct, frozen=True):
     """Whether the node listens only on IPv4."""
 
     @property
-    def all_numeric(self) -> bool:
+    def are_all_ip_addresses(self) -> bool:
         """Whether all addresses are numeric, so that no DNS lookup is needed."""
         return all(
             parse_address(address) for address in (self.gossip, self.http_address, *self.seeds)
         )
 
-    def resolve(self, known: NamesChanged | None = None) -> NamesChanged | None:
+    def resolve(self, previous: NamesChanged | None = None) -> NamesChanged | None:
         """Resolve all names, or return None if the node's own name doesn't resolve. This call
         blocks.
         """
-        gossip = self._resolve_own(self.gossip, known.gossip if known else "")
-        http_address = self._resolve_own(self.http_address, known.http_address if known else "")
+        gossip = self._resolve_own_address(self.gossip, previous.gossip if previous else "")
+        http_address = self._resolve_own_address(
+            self.http_address, previous.http_address if previous else ""
+        )
         if gossip is None or http_address is None:
             return None
         resolved = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
         return NamesChanged(tuple(sorted(resolved))[:SEEDS_MAX], gossip, http_address)
 
-    def _resolve_own(self, name: str, known: str) -> Address | None:
+    def _resolve_own_address(self, host_port: str, previous: str) -> Address | None:
         """Resolve one of the node's own addresses, preferring a result that peers can reach.
 
         A computer's own name can resolve to all its addresses (`nss-myhostname`), and on Debian
         also to 127.0.1.1.
         """
-        resolved = resolve_all(name)
+        resolved = resolve_all(host_port)
 
         def preference_key(address: Address) -> tuple[bool, bool]:
             host, _ = parse_address(address) or ("", 0)
             return is_loopback_or_link_local(host), self.ipv4 and ":" in host
 
         return (
-            Address(known) if known in resolved else min(resolved, key=preference_key, default=None)
+            Address(previous)
+            if previous in resolved
+            else min(resolved, key=preference_key, default=None)
         )
 
-    def describe_unreachable(self, resolved: NamesChanged) -> str:
+    def unroutable_address_error(self, resolved: NamesChanged) -> ErrorText:
         """Return an error message if the node's own name resolves to an address that peers cannot
         reach.
 
@@ -101,39 +106,43 @@ class Names(Struct, frozen=True):
         return f"{host} resolves to {endpoint[0]}, which other computers cannot reach. {advice}."
 
 
-def advertised_names(
-    gossip: Address,
-    http_address: Address,
-    advertise: str,
+def build_advertised_addresses(
+    bound_gossip: Address,
+    bound_http: Address,
+    advertise_gossip: str,
     advertise_http: str,
     seeds: tuple[str, ...],
-) -> Names:
-    """Return the addresses that a node advertises to its peers. `gossip` and `http_address` are the
+) -> ConfiguredAddresses:
+    """Return the addresses that a node advertises to its peers. `bound_gossip` and `bound_http` are the
     addresses to which its gossip port and HTTP API are bound.
 
     An advertised port of 0 is replaced by the bound port. By default, the HTTP API is advertised
     with the same host as the gossip address. This doesn't apply if `advertise_http` is set or the
     API listens on loopback.
     """
-    bound_host, gossip_port = split_host_port(gossip) or ("", 0)
-    http_host, http_port = split_host_port(http_address) or ("", 0)
-    advertised = _with_port(advertise, gossip_port) if advertise else gossip
+    bound_host, gossip_port = split_host_port(bound_gossip) or ("", 0)
+    http_host, http_port = split_host_port(bound_http) or ("", 0)
+    advertised = (
+        _with_default_port(advertise_gossip, gossip_port) if advertise_gossip else bound_gossip
+    )
     host, _ = split_host_port(advertised) or ("", 0)
     exposed, ipv4 = not is_loopback(bound_host), ":" not in bound_host
     if advertise_http:
-        return Names(advertised, _with_port(advertise_http, http_port), seeds, exposed, ipv4)
-    if is_wildcard(http_host) or (advertise and not is_loopback(http_host)):
-        http_address = format_address(host, http_port)
-    return Names(advertised, http_address, seeds, exposed, ipv4)
+        return ConfiguredAddresses(
+            advertised, _with_default_port(advertise_http, http_port), seeds, exposed, ipv4
+        )
+    if is_wildcard(http_host) or (advertise_gossip and not is_loopback(http_host)):
+        bound_http = format_address(host, http_port)
+    return ConfiguredAddresses(advertised, bound_http, seeds, exposed, ipv4)
 
 
-def _with_port(address: str, port: int) -> str:
+def _with_default_port(address: str, port: int) -> str:
     host, given_port = split_host_port(address) or ("", 0)
     return format_address(host, given_port or port)
 
 
 async def _resolve_in_thread(
-    names: Names, known: NamesChanged | None = None
+    names: ConfiguredAddresses, previous: NamesChanged | None = None
 ) -> NamesChanged | None:
     """Resolve the names in a daemon thread.
 
@@ -145,7 +154,7 @@ async def _resolve_in_thread(
 
     def resolve() -> None:
         try:
-            future.set_result(names.resolve(known))
+            future.set_result(names.resolve(previous))
         except Exception as error:
             future.set_exception(error)
 
@@ -153,12 +162,14 @@ async def _resolve_in_thread(
     return await asyncio.wrap_future(future)
 
 
-async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> NamesChanged:
+async def resolve_own_addresses(
+    names: ConfiguredAddresses, warn: Callable[[str], None]
+) -> NamesChanged:
     """Wait until the node's own names resolve, and return all resolved addresses.
 
     Raise `BindError` after `OWN_NAME_TIMEOUT_S`, or if peers could not reach the result.
     """
-    if names.all_numeric and (numeric_addresses := names.resolve()) is not None:
+    if names.are_all_ip_addresses and (numeric_addresses := names.resolve()) is not None:
         return numeric_addresses
     loop = asyncio.get_running_loop()
     deadline = loop.time() + OWN_NAME_TIMEOUT_S
@@ -175,22 +186,22 @@ async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> Na
             )
             warned = True
         await asyncio.sleep(RETRY_S)
-    if message := names.describe_unreachable(resolved):
+    if message := names.unroutable_address_error(resolved):
         raise BindError(message, kind="local-address")
     return resolved
 
 
 async def watch_dns_changes(
-    names: Names, known: NamesChanged, on_change: Callable[[NamesChanged], None]
+    names: ConfiguredAddresses, previous: NamesChanged, on_change: Callable[[NamesChanged], None]
 ) -> None:
     """Resolve the names periodically until cancelled, and call `on_change` when the result changes."""
     while True:
-        await asyncio.sleep(RESOLVE_INTERVAL_S if known.seeds or not names.seeds else RETRY_S)
-        resolved = await _resolve_in_thread(names, known)
+        await asyncio.sleep(RESOLVE_INTERVAL_S if previous.seeds or not names.seeds else RETRY_S)
+        resolved = await _resolve_in_thread(names, previous)
         if resolved is None:
             continue  # Keep the previous addresses while DNS is unavailable.
         if not resolved.seeds:
-            resolved = NamesChanged(known.seeds, resolved.gossip, resolved.http_address)
-        if resolved != known:
-            known = resolved
+            resolved = NamesChanged(previous.seeds, resolved.gossip, resolved.http_address)
+        if resolved != previous:
+            previous = resolved
             on_change(resolved)

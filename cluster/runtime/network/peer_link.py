@@ -56,16 +56,16 @@ class PeerLink:
         self._queued_bytes = 0
         self._dials_first = own_address < address
 
-    def add(self, stream: FramedStream, *, dialled: bool) -> FramedStream | None:
+    def swap_stream(self, stream: FramedStream, *, outgoing: bool) -> FramedStream | None:
         """Add a connection, and return the previous connection in the same direction, if any."""
-        if dialled:
+        if outgoing:
             old, self.dialled = self.dialled, stream
         else:
             old, self.accepted = self.accepted, stream
         self._choose_active_stream()
         return old
 
-    def remove(self, stream: FramedStream) -> bool:
+    def remove_and_check_if_last(self, stream: FramedStream) -> bool:
         """Remove a connection, and return whether it was the last connection to this peer."""
         if self.dialled is stream:
             self.dialled = None
@@ -95,12 +95,12 @@ class PeerLink:
         else:
             stream.close()
 
-    def enqueue(self, framed: bytes, recipient: NodeId = NOBODY) -> bool:
+    def try_enqueue(self, frame: bytes, recipient: NodeId = NOBODY) -> bool:
         """Queue a frame until a connection is established. Return False if the queue is full."""
-        if self._queued_bytes + len(framed) > QUEUE_BYTES_MAX:
+        if self._queued_bytes + len(frame) > QUEUE_BYTES_MAX:
             return False
-        self.queue.append((framed, recipient))
-        self._queued_bytes += len(framed)
+        self.queue.append((frame, recipient))
+        self._queued_bytes += len(frame)
         return True
 
     def take_queued_frames(self, recipient: NodeId = NOBODY) -> list[bytes]:

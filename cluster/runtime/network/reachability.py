@@ -40,7 +40,7 @@ class _FailureStreak:
     first_at: int = 0
     last_at: int = 0
 
-    def add(self, now: int) -> None:
+    def record_failure(self, now: int) -> None:
         if not self.count or now - self.last_at > EXPIRY_US:
             self.count, self.first_at = 0, now
         self.count += 1
@@ -92,7 +92,7 @@ class ReachabilityDetector:
         if path.unanswered_probes > SILENT_PROBES:
             path.tcp.clear()
 
-    def datagram_received(self, peer: NodeId) -> Address | None:
+    def record_datagram_and_get_address(self, peer: NodeId) -> Address | None:
         """Record that a datagram arrived from a peer. Return the address to which probes of that
         peer are sent, or None if the peer hasn't been probed.
         """
@@ -109,7 +109,7 @@ class ReachabilityDetector:
             path.tcp.clear()
             if path.probe_pending:
                 path.probe_pending = False
-                path.udp.add(now)
+                path.udp.record_failure(now)
 
     def record_tcp_failure(self, peer: NodeId, error: str, now: int) -> None:
         """Record that a TCP connection to a peer could not be established, or closed before the
@@ -120,21 +120,21 @@ class ReachabilityDetector:
             path.stalls.clear()
             if path.datagram_seen:
                 path.datagram_seen, path.tcp_error = False, error
-                path.tcp.add(now)
+                path.tcp.record_failure(now)
 
     def record_stalled_write(
-        self, peer: NodeId, segment_bytes: int, opened_at: int, now: int
+        self, peer: NodeId, segment_bytes: int, connected_at: int, now: int
     ) -> None:
         """Record that a large TCP segment is still unacknowledged after retransmissions.
-        `opened_at` is the time at which the connection was opened.
+        `connected_at` is the time at which the connection was opened.
 
         Another stall counts only if it occurs on a newer connection, whose handshake proves that
         small packets get through.
         """
         path = self._paths.get(peer)
-        if path is None or (path.stalls.count and opened_at <= path.stalls.last_at):
+        if path is None or (path.stalls.count and connected_at <= path.stalls.last_at):
             return
-        path.stalls.add(now)
+        path.stalls.record_failure(now)
         if path.stalls.count == 1 or segment_bytes < path.stalled_bytes:
             path.stalled_bytes = segment_bytes
 

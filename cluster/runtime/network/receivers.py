@@ -8,7 +8,7 @@ from cluster.facts import DropReason
 from cluster.inputs import Received
 
 
-class CodedDetail(str):
+class MessageWithCode(str):
     """An error message for a rejected packet, which also carries the error code for
     `Rejected.code`.
 
@@ -27,7 +27,9 @@ class CodedDetail(str):
         return detail
 
 
-NO_SECRET_HERE: Final = CodedDetail("uses a cluster secret, but this node has none", "no-secret")
+NO_SECRET_HERE: Final = MessageWithCode(
+    "uses a cluster secret, but this node has none", "no-secret"
+)
 OUTGOING_CUT: Final = "outgoing packet dropped by an injected cut"
 INCOMING_CUT: Final = "incoming packet dropped by an injected cut"
 

@@ -17,7 +17,7 @@ from cluster.messages import (
 )
 from cluster.wire import (
     COMPOUND_BYTES_MAX,
-    encode_compound,
+    encode_batch_frame,
     encode_frame,
 )
 
@@ -41,23 +41,23 @@ class SentByteCounters:
         kind = type(packet.body)
         self._bytes[kind] = self._bytes.get(kind, 0) + size
 
-    def encode_and_count(self, out: list[Packet | bytes], *, compound: bool) -> bytes:
+    def encode_and_count(self, packets: list[Packet | bytes], *, allow_batching: bool) -> bytes:
         """Encode a batch of packets as frames and count their bytes. Pre-encoded frames are not
         counted.
 
-        If `compound` is true, consecutive messages of the same type share one packet, which saves
+        If `allow_batching` is true, consecutive messages of the same type share one packet, which saves
         work at both ends.
         """
         frames: list[bytes] = []
         group: list[Packet] = []
         kind: type[Message | Compound] | None = None
         """Message type of the current group."""
-        for item in out:
+        for item in packets:
             if type(item) is Packet:
                 if type(item.body) is kind and not item.traced and not item.claims:
                     group.append(item)
                     continue
-                can_group = compound and not (item.traced or item.claims)
+                can_group = allow_batching and not (item.traced or item.claims)
                 kind = type(item.body) if can_group and type(item.body) in COMPOUNDED else None
                 if group:
                     frames.append(self._encode_group(group))
@@ -72,7 +72,7 @@ class SentByteCounters:
         return b"".join(frames)
 
     def _encode_group(self, group: list[Packet]) -> bytes:
-        framed = encode_frame(group[0]) if len(group) == 1 else encode_compound(group)
+        framed = encode_frame(group[0]) if len(group) == 1 else encode_batch_frame(group)
         if len(framed) > COMPOUND_BYTES_MAX and len(group) > 1:
             framed = b"".join(map(encode_frame, group))
         kind = type(group[0].body)

@@ -18,7 +18,7 @@ from cluster.runtime.network.addresses import format_address
 from cluster.runtime.network.misdirected import is_http_client
 from cluster.runtime.network.receivers import (
     NO_SECRET_HERE,
-    CodedDetail,
+    MessageWithCode,
 )
 from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.tcp_socket import (
@@ -72,10 +72,10 @@ class FramedStream(asyncio.Protocol):
         on_accepted: Callable[[FramedStream], None] | None = None,
         keyring: Keyring | None = None,
         sent_bytes: SentByteCounters | None = None,
-        http_response: bytes = b"",
+        wrong_port_response: bytes = b"",
     ) -> None:
         self.reader = reader
-        self._http_response = http_response
+        self._http_response = wrong_port_response
         """The response for an HTTP client. Empty once the other end is known not to be one."""
         self._misdirected = False
         self._sent = sent_bytes or SentByteCounters()
@@ -124,7 +124,7 @@ class FramedStream(asyncio.Protocol):
         self._release_next: asyncio.TimerHandle | None = None
 
     @property
-    def to_itself(self) -> bool:
+    def is_self_connection(self) -> bool:
         """Whether the socket is connected to itself.
 
         This can happen on loopback if nothing listens on a port in the ephemeral range and the
@@ -136,18 +136,18 @@ class FramedStream(asyncio.Protocol):
         local = endpoint_address(transport, "sockname")
         return local is not None and local == endpoint_address(transport, "peername")
 
-    def keep_alive(self) -> None:
+    def enable_tcp_keepalive(self) -> None:
         """Enable TCP keepalive, so that the kernel closes an idle connection if the network fails."""
         if self._transport is not None:
             enable_keepalive(self._transport)
 
-    def send_queue(self) -> SendQueueState | None:
+    def send_queue_state(self) -> SendQueueState | None:
         """Return the state of the kernel's send queue, if it is available."""
         return None if self._transport is None else read_send_queue(self._transport)
 
-    def restrict(self, frame_bytes_max: int) -> None:
+    def limit_frame_size(self, frame_bytes_max: int) -> None:
         """Lower the maximum size of incoming frames to `frame_bytes_max`."""
-        self._deframer.restrict(frame_bytes_max)
+        self._deframer.set_frame_limit(frame_bytes_max)
 
     def write(self, packet: Packet | bytes) -> None:
         """Queue a packet or an encoded frame, to be sent at the end of this event loop iteration."""
@@ -164,7 +164,7 @@ class FramedStream(asyncio.Protocol):
         if not self.unanswered:
             self.unanswered = clock.now()
 
-    def write_answer(self, framed: bytes) -> None:
+    def write_expecting_no_reply(self, framed: bytes) -> None:
         """Queue a frame that doesn't require a response from the peer."""
         if not self._out:
             self._loop.call_soon(self._flush)
@@ -180,9 +180,9 @@ class FramedStream(asyncio.Protocol):
         if self._waiting_bytes > BACKLOG_BYTES_MAX:
             self.abort()
         elif len(self._delayed_frames) == 1:
-            self._release_next = self._loop.call_later(delay_us / 1e6, self._release)
+            self._release_next = self._loop.call_later(delay_us / 1e6, self._send_due_frames)
 
-    def shorten_delays(self, delay_us: int) -> None:
+    def cap_injected_delays(self, delay_us: int) -> None:
         """Shorten the delay of all frames queued by `write_delayed` to at most `delay_us`."""
         if not self._delayed_frames or self._release_next is None:
             return
@@ -192,7 +192,7 @@ class FramedStream(asyncio.Protocol):
         )
         self.held_until = min(self.held_until, latest)
         self._release_next.cancel()
-        self._release()
+        self._send_due_frames()
 
     def close(self) -> None:
         """Flush the queued frames and close the connection."""
@@ -216,16 +216,16 @@ class FramedStream(asyncio.Protocol):
             self.silent = True
             self.abort()
 
-    def _release(self) -> None:
+    def _send_due_frames(self) -> None:
         now = clock.now()
         while self._delayed_frames:
             due, framed = self._delayed_frames[0]
             if due > now:
-                self._release_next = self._loop.call_later((due - now) / 1e6, self._release)
+                self._release_next = self._loop.call_later((due - now) / 1e6, self._send_due_frames)
                 return
             self._delayed_frames.popleft()
             self._waiting_bytes -= len(framed)
-            self.write_answer(framed)
+            self.write_expecting_no_reply(framed)
             if not self.unanswered:
                 self.unanswered = now
 
@@ -237,7 +237,7 @@ class FramedStream(asyncio.Protocol):
             return
         if self._seal is not None and not self._seal.can_send:
             return  # `data_received` flushes when the handshake completes.
-        data = self._sent.encode_and_count(self._out, compound=self.compound)
+        data = self._sent.encode_and_count(self._out, allow_batching=self.compound)
         self._out.clear()
         if self._seal is not None:
             data = self._seal.encrypt(data)
@@ -248,7 +248,7 @@ class FramedStream(asyncio.Protocol):
         if transport.get_write_buffer_size() + self._waiting_bytes > BACKLOG_BYTES_MAX:
             self.abort()
 
-    def _write_greeting(self, data: bytes) -> None:
+    def _write_handshake(self, data: bytes) -> None:
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
 
@@ -262,22 +262,24 @@ class FramedStream(asyncio.Protocol):
         if self._keyring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._keyring.link(self._write_greeting, dialled=self._on_accepted is None)
-            self._seal.begin()
+            self._seal = self._keyring.link(
+                self._write_handshake, dialled=self._on_accepted is None
+            )
+            self._seal.start_handshake()
             if self._seal.can_send:
                 self.greeted.set_result(None)
         if self._on_accepted is not None:
             self._on_accepted(self)
 
     def data_received(self, data: bytes) -> None:
-        if self._http_response and self._reject_http_client(data):
+        if self._http_response and self._reject_if_http_client(data):
             return
         self.used = True
         self.unanswered = 0
         try:
             frames = self._deframer.feed(data) if self._seal is None else self._decrypt_frames(data)
         except SealError as error:
-            self.reader.nonsense(self, "secret", CodedDetail(str(error), error.code))
+            self.reader.nonsense(self, "secret", MessageWithCode(str(error), error.code))
             self.close()
             return
         except MalformedMessageError as error:
@@ -291,7 +293,7 @@ class FramedStream(asyncio.Protocol):
         else:
             self.owes_answer = True  # Acknowledge progress on a partially received frame.
 
-    def _reject_http_client(self, data: bytes) -> bool:
+    def _reject_if_http_client(self, data: bytes) -> bool:
         """Respond if the connection is from an HTTP client, and return whether it is.
 
         The rest of the request is discarded until the client disconnects or the timeout expires.
@@ -313,7 +315,7 @@ class FramedStream(asyncio.Protocol):
         """Decrypt incoming bytes, and return the frames that they complete."""
         seal = self._seal
         assert seal is not None
-        plain = seal.open(data)
+        plain = seal.decrypt(data)
         frames = self._deframer.feed(plain) if plain else []
         if seal.can_send and not self.greeted.done():
             self.greeted.set_result(None)
@@ -322,12 +324,12 @@ class FramedStream(asyncio.Protocol):
 
     @property
     def encrypted(self) -> bool:
-        return self._seal is not None and self._seal.encrypted
+        return self._seal is not None and self._seal.is_encrypted
 
     @property
-    def revoked(self) -> bool:
+    def uses_revoked_secret(self) -> bool:
         """Whether the connection is encrypted with a secret that has been revoked."""
-        return self._seal is not None and self._seal.revoked
+        return self._seal is not None and self._seal.is_secret_revoked
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         if not self.greeted.done():

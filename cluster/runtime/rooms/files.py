@@ -15,10 +15,18 @@ from typing import Any, Final, Literal
 
 from cluster.errors import ClassifiedError
 from cluster.input_limits import InputLimitError, read_file
-from cluster.rooms.json_room import JsonBehaviour, JsonRoom, Run, TookTooLongError, error_message
+from cluster.rooms.json_room import (
+    CallbackRunner,
+    JsonBehaviour,
+    JsonRoom,
+    TookTooLongError,
+    error_message,
+)
 from cluster.rooms.quiz import BEHAVIOURS
 
-_LOG: Final = logging.getLogger("masterless")  # The worker starts faster without `node_log`.
+_LOG: Final = logging.getLogger(
+    "masterless"
+)  # The worker starts faster without `configure_logging`.
 SOURCE_BYTES_MAX: Final = 16 * 1_048_576
 
 RoomFileErrorKind = Literal[
@@ -69,13 +77,15 @@ class CallbackTimeLimit:
             signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
+def load_rooms(path: Path, run_callback: CallbackRunner = lambda method: method()) -> None:
     """Load and register every `JsonRoom` class in a file. The rooms then run in the current process
     instead of a worker process.
     """
     log = LoggedOutput()
     with redirect_stdout(log):
-        kinds = load_room_types(path, read_source(path), run, lambda line: log.write(f"{line}\n"))
+        kinds = load_room_types(
+            path, read_source(path), run_callback, lambda line: log.write(f"{line}\n")
+        )
     BEHAVIOURS.update(kinds)
 
 
@@ -97,7 +107,7 @@ def read_source(path: Path) -> bytes:
 
 
 def load_room_types(
-    path: Path, source: bytes, run: Run, report: Callable[[str], object]
+    path: Path, source: bytes, run_callback: CallbackRunner, log_line: Callable[[str], object]
 ) -> dict[str, JsonBehaviour]:
     """Import `source` as the file at `path`, and return its room types by name.
 
@@ -124,7 +134,7 @@ def load_room_types(
     behaviours: dict[str, JsonBehaviour] = {}
     for kind in kinds:
         try:
-            behaviour = JsonBehaviour(kind(), run, report)
+            behaviour = JsonBehaviour(kind(), run_callback, log_line)
         except BaseException as error:
             raise RoomFileError(_describe_error(error, filename), kind="bad-room-class") from error
         if behaviour.name in BEHAVIOURS or behaviour.name in behaviours:

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from cluster.effects import Response
+from cluster.errors import ErrorText
 from cluster.inputs import Requested, RequestId
 from cluster.rooms.execution import WorkerBehaviour, undecodable_job_result
 from cluster.rooms.quiz import BEHAVIOURS
@@ -35,7 +36,7 @@ from cluster.values.room_jobs import (
     WorkerNotice,
     WorkerReport,
     decode_result,
-    failed,
+    failed_result,
 )
 
 if TYPE_CHECKING:
@@ -50,13 +51,13 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class RoomHost:
-    def __init__(self, path: Path, import_within_s: float = IMPORT_WITHIN_S) -> None:
-        self._path = path.absolute()
-        self._import_within_s = import_within_s
+    def __init__(self, rooms_file: Path, import_timeout_s: float = IMPORT_WITHIN_S) -> None:
+        self._path = rooms_file.absolute()
+        self._import_within_s = import_timeout_s
         self._source: bytes | None = None
         self._worker = WorkerProcess()
 
-    async def load(self) -> None:
+    async def load_rooms_file(self) -> None:
         """Start the first worker, and register the file's kinds of rooms. Raises `RoomFileError`."""
         response = await self._start_worker()
         self._source = response.source
@@ -65,7 +66,7 @@ class RoomHost:
         LOG.info("loaded %s (digest %s): %s", self._path, digest, ", ".join(response.kinds))
 
     async def close(self) -> None:
-        await self._worker.kill()
+        await self._worker.kill_and_describe_exit()
 
     async def serve(self, driver: Driver) -> None:
         """Fetch room callbacks (jobs) from the node and run them in the worker process. Continue
@@ -88,7 +89,9 @@ class RoomHost:
     async def _serve_job(self, driver: Driver, job: RoomJob) -> JobResult | None:
         """Run a job and return its result, or None if the result has already been reported."""
         if not self._worker.is_connected:
-            LOG.warning("rooms: an idle worker failed: %s", await self._worker.kill())
+            LOG.warning(
+                "rooms: an idle worker failed: %s", await self._worker.kill_and_describe_exit()
+            )
             await self._replace_worker(driver)
         result = await self._run(job)
         if result.failure != "fatal":
@@ -102,13 +105,13 @@ class RoomHost:
         try:
             return decode_result(await self._worker.exchange(_encode(job), KILL_AFTER_S))
         except WorkerError as error:
-            return failed("fatal", await self._kill_failed_worker(error))
+            return failed_result("fatal", await self._kill_failed_worker(error))
         except UNDECODABLE as error:
             return undecodable_job_result(error)
 
-    async def _kill_failed_worker(self, error: WorkerError) -> str:
+    async def _kill_failed_worker(self, error: WorkerError) -> ErrorText:
         """Kill the worker, and return a description of its failure."""
-        exit_text = await self._worker.kill()
+        exit_text = await self._worker.kill_and_describe_exit()
         return exit_text if error.kind == "exited" else str(error)
 
     async def _replace_worker(self, driver: Driver) -> None:
@@ -118,7 +121,7 @@ class RoomHost:
             try:
                 await self._start_worker()
             except RoomFileError as error:
-                await self._worker.kill()
+                await self._worker.kill_and_describe_exit()
                 if str(error) != last_error:
                     LOG.warning("rooms: cannot start a worker for %s: %s", self._path, error)
                 last_error = str(error) or error.kind
@@ -132,7 +135,7 @@ class RoomHost:
             await _send_worker_report(driver, WorkerReport(ready=False))
 
     async def _start_worker(self) -> LoadResponse:
-        await self._worker.kill()
+        await self._worker.kill_and_describe_exit()
         self._worker = WorkerProcess()
         try:
             await self._worker.start(READY_WITHIN_S)

@@ -23,7 +23,7 @@ from typing import BinaryIO, Final
 import msgspec
 from msgspec import Struct
 
-from cluster.rooms.execution import run_job_encoded
+from cluster.rooms.execution import run_job_and_encode_result
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.runtime.rooms.files import (
     CallbackTimeLimit,
@@ -33,7 +33,7 @@ from cluster.runtime.rooms.files import (
     read_source,
 )
 from cluster.runtime.system import lower_soft_limit
-from cluster.values.room_jobs import RoomJob, printable
+from cluster.values.room_jobs import RoomJob, escape_unprintable
 
 FRAME_HEADER: Final = struct.Struct("!I")
 MEMORY_BYTES_MAX: Final = 1 << 30
@@ -71,12 +71,14 @@ def main() -> None:
             responses.flush()
 
         respond(b"")
-        response, kinds = _load(msgspec.msgpack.decode(_read_frame(requests), type=LoadRequest))
+        response, kinds = _load_rooms_file(
+            msgspec.msgpack.decode(_read_frame(requests), type=LoadRequest)
+        )
         respond(msgspec.msgpack.encode(response))
         decoder = msgspec.msgpack.Decoder(RoomJob)
         while True:
             job = decoder.decode(_read_frame(requests))
-            respond(run_job_encoded(kinds[job.kind], job))
+            respond(run_job_and_encode_result(kinds[job.kind], job))
 
 
 def _limit_resources() -> None:
@@ -94,7 +96,7 @@ def _read_frame(requests: BinaryIO) -> bytes:
     return requests.read(FRAME_HEADER.unpack(header)[0])
 
 
-def _load(request: LoadRequest) -> tuple[LoadResponse, dict[str, JsonBehaviour]]:
+def _load_rooms_file(request: LoadRequest) -> tuple[LoadResponse, dict[str, JsonBehaviour]]:
     sys.path[:] = map(os.fsdecode, request.module_path)
     path = Path(os.fsdecode(request.path))
     try:
@@ -102,13 +104,15 @@ def _load(request: LoadRequest) -> tuple[LoadResponse, dict[str, JsonBehaviour]]
         kinds = load_room_types(path, source, CallbackTimeLimit().run, _log_line)
     except RoomFileError as error:
         kind = "rooms-raised" if error.kind == "other" else error.kind
-        return LoadResponse(error=kind, detail=printable(str(error)[:LOAD_ERROR_CHARS_MAX])), {}
+        return LoadResponse(
+            error=kind, detail=escape_unprintable(str(error)[:LOAD_ERROR_CHARS_MAX])
+        ), {}
     return LoadResponse(source, tuple(kinds)), kinds
 
 
 def _log_line(line: str) -> None:
     with suppress(OSError):
-        os.write(2, f"{printable(line)}\n".encode())
+        os.write(2, f"{escape_unprintable(line)}\n".encode())
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ import cluster
 from cluster.errors import ClassifiedError
 from cluster.runtime.node_log import LOG
 from cluster.runtime.rooms.worker import FRAME_HEADER
-from cluster.values.room_jobs import RESULT_BYTES_MAX, printable
+from cluster.values.room_jobs import RESULT_BYTES_MAX, escape_unprintable
 
 GUARD_CODE: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
 GRACE_S: Final = 0.05
@@ -67,7 +67,7 @@ class WorkerProcess(asyncio.Protocol):
         self._transport, _ = await self._loop.create_connection(lambda: self, sock=ours)
         await self._receive(timeout_s)
 
-    def _spawn(self, descriptor: int) -> None:
+    def _spawn(self, socket_fd: int) -> None:
         guard = subprocess.Popen(
             [sys.executable, "-I", "-S", "-c", GUARD_CODE],
             stdin=subprocess.PIPE,
@@ -82,11 +82,11 @@ class WorkerProcess(asyncio.Protocol):
             None, (str(Path(cluster.__file__).parents[1]), os.environ.get("PYTHONPATH"))
         )
         worker = subprocess.Popen(
-            [sys.executable, "-P", "-m", "cluster.runtime.rooms.worker", str(descriptor)],
+            [sys.executable, "-P", "-m", "cluster.runtime.rooms.worker", str(socket_fd)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            pass_fds=(descriptor,),
+            pass_fds=(socket_fd,),
             process_group=guard.pid,
             env={**os.environ, "PYTHONPATH": os.pathsep.join(search_path)},
         )
@@ -139,7 +139,7 @@ class WorkerProcess(asyncio.Protocol):
         self._transport = None
         self._fail(WorkerError("the worker exited", kind="exited"))
 
-    async def kill(self) -> str:
+    async def kill_and_describe_exit(self) -> str:
         """Kill the worker's process group and release its resources. Return a description of how
         the worker exited.
         """
@@ -183,10 +183,10 @@ class _PipeLogger:
 
     def _on_readable(self) -> None:
         self._loop.remove_reader(self._descriptor)
-        if self._read():
+        if self._try_log_new_lines():
             self._pause = self._loop.call_later(OUTPUT_PAUSE_S, self._watch_pipe)
 
-    def _read(self) -> bool:
+    def _try_log_new_lines(self) -> bool:
         """Log the lines that have arrived. Return False at the end of the output."""
         try:
             data = os.read(self._descriptor, 65_536)
@@ -207,11 +207,13 @@ class _PipeLogger:
         return bool(data)
 
     def _log(self, line: bytes) -> None:
-        LOG.info("rooms: %s", printable(line[:OUTPUT_LINE_BYTES_MAX].decode(errors="replace")))
+        LOG.info(
+            "rooms: %s", escape_unprintable(line[:OUTPUT_LINE_BYTES_MAX].decode(errors="replace"))
+        )
 
     def close(self) -> None:
         self._pause.cancel()
         self._loop.remove_reader(self._descriptor)
-        self._read()
+        self._try_log_new_lines()
         if self._partial:
             self._log(self._partial)

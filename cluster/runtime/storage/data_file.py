@@ -57,7 +57,7 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     return StoreError(message, kind="directory-unusable")
 
 
-def open_environment(
+def open_lmdb_and_tables(
     path: Path,
 ) -> tuple[lmdb.Environment, lmdb._Database, lmdb._Database, lmdb._Database]:
     """Open the data file, and return it with its tables of records, hints and metadata."""

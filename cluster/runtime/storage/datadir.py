@@ -79,7 +79,7 @@ def classify_os_error(path: Path, error: OSError) -> StoreError:
             return StoreError(message, kind="directory-unusable")
 
 
-def lock_directory(path: Path) -> int:
+def acquire_directory_lock_fd(path: Path) -> int:
     """Create the directory if necessary, lock it, and return the descriptor that holds the lock."""
     try:
         path.mkdir(parents=True, exist_ok=True)
@@ -100,8 +100,8 @@ def lock_directory(path: Path) -> int:
     return descriptor
 
 
-def can_file_grow(path: Path, size: int) -> bool:
-    """Return whether the file could grow by `size` bytes.
+def can_file_grow(path: Path, extra_bytes: int) -> bool:
+    """Return whether the file could grow by `extra_bytes` bytes.
 
     The check writes that many bytes to a temporary file, at the offset where `path` ends.
     """
@@ -109,7 +109,7 @@ def can_file_grow(path: Path, size: int) -> bool:
     try:
         with open(probe_path, "wb") as file:
             file.seek(path.stat().st_size)
-            file.write(bytes(size))
+            file.write(bytes(extra_bytes))
             file.flush()
             sync_to_disk(file.fileno())
     except OSError:
@@ -128,7 +128,7 @@ def describe_lock_conflict(path: Path) -> str:
     try:
         descriptor = os.open(path / LOCK_FILE, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
-        return ""  # The directory is unused, or `lock_directory` will report the error.
+        return ""  # The directory is unused, or `acquire_directory_lock_fd` will report the error.
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -181,7 +181,7 @@ def persist_boot_epoch(path: Path, identity: NodeIdentity, epoch: int) -> None:
         _write_identity(path, replace(identity, epoch=epoch))
 
 
-def mark_stale_copy(path: Path) -> None:
+def mark_directory_stale(path: Path) -> None:
     """Mark the directory as a stale copy, so that `claim_directory` rejects it.
 
     A write error is ignored, because the node's peers will detect the stale copy again.
@@ -190,7 +190,7 @@ def mark_stale_copy(path: Path) -> None:
         (path / OLDER_COPY_FILE).touch()
 
 
-def unmark_stale_copy(path: Path) -> None:
+def unmark_directory_stale(path: Path) -> None:
     """Remove the marker that identifies the directory as a stale copy. If the removal fails,
     `claim_directory` continues to reject the directory.
     """

@@ -31,11 +31,13 @@ PROBE_US: Final = 10_000_000
 
 
 class DiskHealth:
-    """The current error of a data directory. `wake` schedules a function on the event loop."""
+    """The current error of a data directory. `call_soon_threadsafe` schedules a function on the event loop."""
 
-    def __init__(self, path: Path, wake: Callable[[Callable[[], None]], object]) -> None:
+    def __init__(
+        self, path: Path, call_soon_threadsafe: Callable[[Callable[[], None]], object]
+    ) -> None:
         self._path = path
-        self._wake = wake
+        self._wake = call_soon_threadsafe
         self._file = str(path / "data.mdb")
         self._opened = os.stat(self._file)
         self._missing_file_error, self._file_checked_at = "", 0

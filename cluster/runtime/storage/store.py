@@ -29,12 +29,12 @@ import lmdb
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.inputs import CorruptionKind
 from cluster.runtime import clock
-from cluster.runtime.storage.data_file import classify_lmdb_error, open_environment
+from cluster.runtime.storage.data_file import classify_lmdb_error, open_lmdb_and_tables
 from cluster.runtime.storage.datadir import (
     NodeIdentity,
+    acquire_directory_lock_fd,
     claim_directory,
-    lock_directory,
-    mark_stale_copy,
+    mark_directory_stale,
     persist_boot_epoch,
 )
 from cluster.runtime.storage.health import DiskHealth
@@ -86,11 +86,11 @@ MAP_BYTES_MAX: Final = 1 << 40
 
 CORRUPT_KEYS_MAX: Final = 65_536
 """Maximum number of corrupt database keys to track. Further corrupt keys are not reported."""
-OnDamage = Callable[[CorruptionKind, int, int], None]
+OnCorruption = Callable[[CorruptionKind, int, int], None]
 """Callback that receives the kind of corrupt data, its partition (-1 if unknown) and a count."""
-Wake = Callable[[Callable[[], None]], object]
+CallSoon = Callable[[Callable[[], None]], object]
 """Schedules a function in the thread that owns the store, like `loop.call_soon_threadsafe`."""
-Later = Callable[[float, Callable[[], None]], object]
+CallLater = Callable[[float, Callable[[], None]], object]
 """Schedules a function after a delay in seconds, like `loop.call_later`."""
 
 COMMIT_DELAY_WRITES_MIN: Final = 4
@@ -111,12 +111,12 @@ class Store:
 
     def __init__(self, path: Path, name: str, cluster: str, partitions: int) -> None:
         self._path = path
-        self._lock = lock_directory(path)
+        self._lock = acquire_directory_lock_fd(path)
         try:
             self.identity = claim_directory(
                 path, NodeIdentity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
-            self._env, self._records, self._hints, self._meta = open_environment(path)
+            self._env, self._records, self._hints, self._meta = open_lmdb_and_tables(path)
             self._counts = self._count_keys_by_partition(partitions)
         except BaseException:
             # Release the directory lock, regardless of why opening failed.
@@ -141,14 +141,14 @@ class Store:
         """Read transaction that is shared between commits. Starting one is a third of a read's
         cost.
         """
-        self._wake: Wake | None = None
-        self._soon: Wake | None = None
-        self._later: Later | None = None
+        self._wake: CallSoon | None = None
+        self._soon: CallSoon | None = None
+        self._later: CallLater | None = None
         self._commit_scheduled = False
         """Whether a commit is already scheduled on the event loop."""
         self._persisted: Callable[[int], None] = lambda _token: None
         self._refused: Callable[[int, str], None] = lambda _token, _reason: None
-        self._on_corruption: OnDamage = lambda _kind, _partition, _count: None
+        self._on_corruption: OnCorruption = lambda _kind, _partition, _count: None
         self.bytes_written = 0
         """Bytes of keys and values that were committed since the caller last reset this counter."""
         self._corrupt_keys: set[bytes] = set()
@@ -158,12 +158,12 @@ class Store:
 
     def start(
         self,
-        call_soon: Wake,
-        wake: Wake,
+        call_soon: CallSoon,
+        wake: CallSoon,
         on_persisted: Callable[[int], None],
         on_refused: Callable[[int, str], None],
-        on_corruption: OnDamage | None = None,
-        call_later: Later | None = None,
+        on_corruption: OnCorruption | None = None,
+        call_later: CallLater | None = None,
     ) -> None:
         """Start the commit thread.
 
@@ -191,9 +191,9 @@ class Store:
         """
         persist_boot_epoch(self._path, self.identity, epoch)
 
-    def mark_stale(self) -> None:
+    def mark_as_outdated_copy(self) -> None:
         """Mark the data directory as a stale copy, so that the node refuses to start from it."""
-        mark_stale_copy(self._path)
+        mark_directory_stale(self._path)
 
     @property
     def commit_count(self) -> int:
@@ -440,16 +440,16 @@ class Store:
             return []
 
     def _read_page(
-        self, first: bytes, end: bytes, partition: int, after: bytes, bytes_max: int
+        self, range_start: bytes, range_end: bytes, partition: int, after_key: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        begin = max(first, record_key(partition, after)) if after else first
+        begin = max(range_start, record_key(partition, after_key)) if after_key else range_start
         unwritten = self._queued.records
         if self._committing is not None:
             unwritten = {**self._committing.records, **unwritten}
         records: list[tuple[bytes, Record]] = []
         corrupt_keys: list[bytes] = []
         size = 0
-        queued = iter(sorted(db_key for db_key in unwritten if begin < db_key < end))
+        queued = iter(sorted(db_key for db_key in unwritten if begin < db_key < range_end))
         next_queued = next(queued, None)
         with self._env.begin() as txn, txn.cursor(self._records) as cursor:
             more = cursor.set_range(begin)
@@ -457,7 +457,7 @@ class Store:
                 more = cursor.next()
             while size < bytes_max:
                 db_key = cursor.key() if more else b""
-                stored = b"" < db_key < end
+                stored = b"" < db_key < range_end
                 if next_queued is not None and (not stored or next_queued <= db_key):
                     row = unwritten[next_queued]
                     cost = 0 if row is None else len(encode(row))

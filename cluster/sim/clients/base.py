@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, Literal, Protocol, TypeVar
 from msgspec import Struct
 
 from cluster.analysis.history import ClientOperation, OperationLog
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, DurationUs, TimeUs
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.sim.simulator import RandomStreams
@@ -34,11 +34,11 @@ class Nodes(Protocol):
     """The clients' view of a cluster and its clock. The simulator's `World` implements it."""
 
     @property
-    def now(self) -> int: ...
+    def now(self) -> TimeUs: ...
 
-    def at(self, due: int, action: Callable[[], None]) -> None: ...
+    def at(self, due: TimeUs, action: Callable[[], None]) -> None: ...
 
-    def after(self, delay: int, action: Callable[[], None]) -> None: ...
+    def after(self, delay: DurationUs, action: Callable[[], None]) -> None: ...
 
     def takes(self, name: str) -> bool:
         """Return whether a node accepts connections. A paused node still accepts them."""
@@ -76,10 +76,10 @@ class NoResponse(Struct, frozen=True):
     kind: Literal["refused", "timeout", "closed"]
 
 
-Tried = TypeVar("Tried", bound=RetryableOperation)
+OperationT = TypeVar("OperationT", bound=RetryableOperation)
 
 
-class Clients(Generic[Tried]):
+class Clients(Generic[OperationT]):
     """Base class for the clients of one run. A subclass defines the workload."""
 
     tries_max = 4
@@ -89,17 +89,17 @@ class Clients(Generic[Tried]):
     """
 
     def __init__(
-        self, nodes: Nodes, names: list[str], log: OperationLog[Tried] | None = None
+        self, nodes: Nodes, names: list[str], log: OperationLog[OperationT] | None = None
     ) -> None:
         self.nodes = nodes
         self.names = names
         """Names of the nodes. The list is shared, so clients see nodes that are added later."""
-        self.log = OperationLog[Tried]() if log is None else log
+        self.log = OperationLog[OperationT]() if log is None else log
         self.unanswered = 0
         """Number of attempts without a response, including those that have timed out."""
         self.stopped = False
         self.public_client: (
-            Callable[[Tried, Request, Random, Callable[[Tried], None]], None] | None
+            Callable[[OperationT, Request, Random, Callable[[OperationT], None]], None] | None
         ) = None
         """Function that runs an operation in place of `attempt`, with the public client's logic."""
 
@@ -108,7 +108,7 @@ class Clients(Generic[Tried]):
         self.stopped = True
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return self.nodes.now
 
     # --- hooks for subclasses --------------------------------------------------------------------
@@ -117,67 +117,73 @@ class Clients(Generic[Tried]):
         """Return the node for the next attempt, or "" if no node is available."""
         return rng.choice(self.names)
 
-    def timeout_us(self, operation: Tried) -> int:
+    def timeout_us(self, operation: OperationT) -> int:
         """Return the timeout for one attempt, in microseconds."""
         raise NotImplementedError
 
-    def pause_us(self, rng: Random, operation: Tried) -> int:  # noqa: ARG002
+    def retry_delay_us(self, rng: Random, operation: OperationT) -> int:  # noqa: ARG002
         """Return the pause before the next attempt, in microseconds."""
         return rng.randrange(PAUSE_MAX_US)
 
-    def before_request(self, name: str, operation: Tried) -> object:  # noqa: ARG002
+    def before_request(self, node: str, operation: OperationT) -> object:  # noqa: ARG002
         """A hook that runs just before a request is sent to a node. Its return value is later
         passed to `on_response`, together with the response.
         """
         return None
 
-    def on_response(self, operation: Tried, response: Response | None, asked: object) -> None:
+    def on_response(
+        self, operation: OperationT, response: Response | None, attempt_state: object
+    ) -> None:
         """Handle a response, which may be late. `response` is None if the node died first."""
         raise NotImplementedError
 
-    def on_timeout(self, name: str) -> None:
-        """Handle a timeout of an attempt on the node `name`."""
+    def on_timeout(self, node: str) -> None:
+        """Handle a timeout of an attempt on the node `node`."""
 
-    def give_up(self, operation: Tried) -> None:
+    def give_up(self, operation: OperationT) -> None:
         """Record that the client abandoned an operation without an acknowledgement."""
         self.log.end(operation, "maybe" if operation.unrejected_tries else "failed", self.now)
 
     # --- attempts --------------------------------------------------------------------------------
 
-    def attempt(
-        self, operation: Tried, request: Request, rng: Random, then: Callable[[Tried], None]
+    def send_with_retries(
+        self,
+        operation: OperationT,
+        request: Request,
+        rng: Random,
+        on_done: Callable[[OperationT], None],
     ) -> None:
-        """Send a request, and retry it after failures. `then` is called once, when the request has
+        """Send a request, and retry it after failures. `on_done` is called once, when the request has
         succeeded or can no longer be retried.
         """
         if self.public_client is not None:
-            self.public_client(operation, request, rng, then)
+            self.public_client(operation, request, rng, on_done)
             return
 
-        def after_attempt(_operation: Tried) -> None:
+        def after_attempt(_operation: OperationT) -> None:
             may_repeat = operation.repeatable or not operation.unrejected_tries
             should_retry = operation.tries < self.tries_max and may_repeat and not self.stopped
             if operation.outcome != "ok" and should_retry:
-                if pause_us := self.pause_us(rng, operation):
+                if pause_us := self.retry_delay_us(rng, operation):
                     self.nodes.after(pause_us, try_next_node)
                 else:
                     try_next_node()
                 return
             if not operation.ended:
                 self.give_up(operation)
-            then(operation)
+            on_done(operation)
 
         def try_next_node() -> None:
             if self.stopped and operation.tries and not self.keeps_trying:
                 self.give_up(operation)
-                then(operation)
+                on_done(operation)
             else:
                 self.send_request(self.choose_node(rng), operation, request, after_attempt)
 
         try_next_node()
 
     def send_request(
-        self, name: str, operation: Tried, request: Request, then: Callable[[Tried], None]
+        self, name: str, operation: OperationT, request: Request, then: Callable[[OperationT], None]
     ) -> None:
         """Send a request to one node, without retries. `then` is called once, when the response
         arrives or the request times out.
@@ -186,23 +192,23 @@ class Clients(Generic[Tried]):
 
     def send_attempt(
         self,
-        name: str,
-        operation: Tried,
+        node: str,
+        operation: OperationT,
         request: Request,
-        then: Callable[[Response | NoResponse], None],
+        on_done: Callable[[Response | NoResponse], None],
     ) -> None:
-        """Send a request to one node, and pass the result that the client sees to `then`."""
+        """Send a request to one node, and pass the result that the client sees to `on_done`."""
         finished = False
 
         def finish(result: Response | NoResponse) -> None:
             nonlocal finished
             if not finished:
                 finished = True
-                then(result)
+                on_done(result)
 
         def on_timeout() -> None:
             if not finished:
-                self.on_timeout(name)
+                self.on_timeout(node)
                 finish(NoResponse("timeout"))
 
         def on_response(response: Response | None) -> None:
@@ -210,13 +216,13 @@ class Clients(Generic[Tried]):
             self.on_response(operation, response, attempt_state)
             finish(NoResponse("closed") if response is None else response)
 
-        attempt_state = self.before_request(name, operation)
+        attempt_state = self.before_request(node, operation)
         operation.tries += 1
-        operation.node = NodeId(name)
-        if not name or not self.nodes.takes(name):
+        operation.node = NodeId(node)
+        if not node or not self.nodes.takes(node):
             self.nodes.after(REFUSED_US, lambda: finish(NoResponse("refused")))
             return
         operation.unrejected_tries += 1
         self.unanswered += 1
         self.nodes.after(self.timeout_us(operation), on_timeout)
-        self.nodes.ask(name, request, on_response)
+        self.nodes.ask(node, request, on_response)

@@ -11,7 +11,7 @@ from msgspec import field
 
 from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, build_jepsen_history
 from cluster.analysis.history import OperationKind, OperationLog, decode_value
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.messages import (
@@ -24,7 +24,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededNodes
-from cluster.sim.options import WorldOptions
+from cluster.sim.options import SimOptions
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value
@@ -63,7 +63,7 @@ class KeyOperation(RetryableOperation):
     """The timeout of each attempt, if it differs from that of the other operations."""
 
     @property
-    def elements(self) -> tuple[str, ...]:
+    def set_elements(self) -> tuple[str, ...]:
         """The set elements that this operation adds or removes. No two additions use the same
         element.
         """
@@ -75,10 +75,10 @@ class KeyLog(OperationLog[KeyOperation]):
 
     def begin_operation(
         self,
-        client: int,
+        client_id: int,
         kind: OperationKind,
         key: str,
-        at: int,
+        at: TimeUs,
         *,
         read: Versions = EMPTY,
         amount: int = 0,
@@ -90,19 +90,19 @@ class KeyLog(OperationLog[KeyOperation]):
         return self.begin(
             KeyOperation(
                 number=0,
-                client=client,
+                client=client_id,
                 kind=kind,
                 key=key,
                 invoked=at,
                 value=str(amount) if kind == "count" else value,
-                dependencies=self.writes_that_produced(key, values, deleted=deleted),
+                dependencies=self.find_write_numbers(key, values, saw_tombstone=deleted),
                 repeatable=kind not in UPDATES,
                 amount=amount,
                 context=read.context,
             )
         )
 
-    def updates(self, key: str) -> list[KeyOperation]:
+    def crdt_updates(self, key: str) -> list[KeyOperation]:
         """Return the operations that changed a key that contains a counter or a set. For any other
         key, return an empty list.
         """
@@ -139,21 +139,21 @@ class KeyClients(Clients[KeyOperation]):
         self,
         operation: KeyOperation,
         response: Response | None,
-        asked: object,  # noqa: ARG002
+        attempt_state: object,  # noqa: ARG002
     ) -> None:
         op = operation
         if op.ended and not self.counts_late_acks:
             return
         match response:
             case WriteResponse(outcome="ok"):
-                self._acknowledged(op, ())
+                self._record_success(op, ())
                 op.acked_by, op.acked_context = response.replicas, response.context
                 for listener in self.listeners:
                     listener.wrote(op, response)
             case ReadResponse(versions=versions):
                 if op.outcome != "ok":
                     op.read = versions
-                    self._acknowledged(op, live_values(versions))
+                    self._record_success(op, live_values(versions))
                 for listener in self.listeners:
                     listener.was_told(op, response)
             case Refusal():
@@ -166,7 +166,7 @@ class KeyClients(Clients[KeyOperation]):
         if self.public_client is None:  # The public client's attempts are all the same write.
             op.retried = op.is_mutation and op.outcome == "ok" and op.unrejected_tries > 1
 
-    def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
+    def _record_success(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":
             op.gave_up_at = op.ended
             self.log.end(op, "ok", self.now, values)
@@ -182,7 +182,7 @@ class MixedClients(KeyClients):
     else.
     """
 
-    def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
+    def __init__(self, nodes: SeededNodes, options: SimOptions, names: list[str]) -> None:
         super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self._random = nodes.random
         self._options = options
@@ -192,52 +192,52 @@ class MixedClients(KeyClients):
             rng = self._random.stream(f"client/{number}")
             self.nodes.after(rng.randrange(SECOND), partial(self._start_operation, number, rng))
 
-    def _schedule_next(self, client: int, rng: Random) -> None:
+    def _schedule_next(self, client_id: int, rng: Random) -> None:
         think = int(rng.expovariate(1) * self._options.think_us)
-        self.nodes.after(think, lambda: self._start_operation(client, rng))
+        self.nodes.after(think, lambda: self._start_operation(client_id, rng))
 
-    def _start_operation(self, client: int, rng: Random) -> None:
+    def _start_operation(self, client_id: int, rng: Random) -> None:
         if self.stopped:
             return
         if rng.random() < CHANGES:
-            self._use_typed_key(client, rng)
+            self._start_crdt_operation(client_id, rng)
             return
         key = f"r{rng.randrange(self._options.keys)}"
         roll = rng.random()
         if roll < READS:
-            self._read(client, key, rng, lambda _op: self._schedule_next(client, rng))
+            self._read(client_id, key, rng, lambda _op: self._schedule_next(client_id, rng))
         elif roll < READS + BLIND_WRITE_FRACTION:
-            self._write(client, key, rng, None)
+            self._write(client_id, key, rng, None)
         else:
-            self._read(client, key, rng, lambda op: self._write(client, key, rng, op))
+            self._read(client_id, key, rng, lambda op: self._write(client_id, key, rng, op))
 
     def _read(
-        self, client: int, key: str, rng: Random, then: Callable[[KeyOperation], None]
+        self, client_id: int, key: str, rng: Random, on_done: Callable[[KeyOperation], None]
     ) -> None:
-        op = self.history.begin_operation(client, "read", key, self.now)
-        self.attempt(op, GetRequest(key.encode()), rng, then)
+        op = self.history.begin_operation(client_id, "read", key, self.now)
+        self.send_with_retries(op, GetRequest(key.encode()), rng, on_done)
 
-    def _write(self, client: int, key: str, rng: Random, read: KeyOperation | None) -> None:
+    def _write(self, client_id: int, key: str, rng: Random, read: KeyOperation | None) -> None:
         """Write a key using the causal context from `read`, or without a context if `read` is None.
         Skip the write if the read failed.
         """
         if self.stopped or (read is not None and read.outcome != "ok"):
-            self._schedule_next(client, rng)
+            self._schedule_next(client_id, rng)
             return
         versions = (read.read if read is not None else None) or EMPTY
         context = versions.context
         deletes = bool(context) and rng.random() < DELETES
         op = self.history.begin_operation(
-            client, "delete" if deletes else "write", key, self.now, read=versions
+            client_id, "delete" if deletes else "write", key, self.now, read=versions
         )
         request: Request = PutRequest(key.encode(), op.value.encode(), "text/plain", context)
         if deletes:
             request = DeleteRequest(key.encode(), context)
-        self.attempt(op, request, rng, lambda _op: self._schedule_next(client, rng))
+        self.send_with_retries(op, request, rng, lambda _op: self._schedule_next(client_id, rng))
 
     # --- counters and sets -----------------------------------------------------------------------
 
-    def _use_typed_key(self, client: int, rng: Random) -> None:
+    def _start_crdt_operation(self, client_id: int, rng: Random) -> None:
         counters, sets = self._options.counters, self._options.sets
         number = rng.randrange(counters + sets)
         counter = number < counters
@@ -246,42 +246,42 @@ class MixedClients(KeyClients):
         key = f"{'c' if counter else 's'}{index}"
         roll = rng.random()
         if roll < READS:
-            self._read(client, key, rng, lambda _op: self._schedule_next(client, rng))
+            self._read(client_id, key, rng, lambda _op: self._schedule_next(client_id, rng))
         elif counter:
             amount = rng.randint(1, AMOUNT_MAX)
             if not grows and rng.random() < 1 / 3:
                 amount = -amount
-            self._update(
-                self.history.begin_operation(client, "count", key, self.now, amount=amount), rng
+            self._send_crdt_update(
+                self.history.begin_operation(client_id, "count", key, self.now, amount=amount), rng
             )
         elif not grows and roll > 1 - REMOVALS:
-            self._read(client, key, rng, lambda op: self._remove_element(client, rng, op))
+            self._read(client_id, key, rng, lambda op: self._remove_set_element(client_id, rng, op))
         else:
             amount = 1 if grows else rng.randint(1, 2)
-            self._update(
-                self.history.begin_operation(client, "add", key, self.now, amount=amount), rng
+            self._send_crdt_update(
+                self.history.begin_operation(client_id, "add", key, self.now, amount=amount), rng
             )
 
-    def _remove_element(self, client: int, rng: Random, read: KeyOperation) -> None:
+    def _remove_set_element(self, client_id: int, rng: Random, read: KeyOperation) -> None:
         """Send a request that removes a random element from a set. The element is chosen from the
         result of the earlier `read`. If the set was empty, no request is sent.
         """
         typed_value = type_and_value(read.read) if read.read is not None else None
         elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
-            self._schedule_next(client, rng)
+            self._schedule_next(client_id, rng)
             return
         value = str(rng.choice(elements))
-        self._update(
-            self.history.begin_operation(client, "remove", read.key, self.now, value=value), rng
+        self._send_crdt_update(
+            self.history.begin_operation(client_id, "remove", read.key, self.now, value=value), rng
         )
 
-    def _update(self, op: KeyOperation, rng: Random) -> None:
-        update = SetRemove(op.elements) if op.kind == "remove" else SetAdd(op.elements)
+    def _send_crdt_update(self, op: KeyOperation, rng: Random) -> None:
+        update = SetRemove(op.set_elements) if op.kind == "remove" else SetAdd(op.set_elements)
         request = UpdateRequest(
             op.key.encode(), CounterAdd(op.amount) if op.kind == "count" else update
         )
-        self.attempt(op, request, rng, lambda done: self._schedule_next(done.client, rng))
+        self.send_with_retries(op, request, rng, lambda done: self._schedule_next(done.client, rng))
 
 
 def live_values(versions: Versions) -> tuple[str, ...]:
@@ -334,7 +334,7 @@ def _jepsen_read_value(versions: Versions) -> object:
     return values if len(values) > 1 else next(iter(values), None)
 
 
-def history_rows(log: KeyLog) -> list[dict[str, Any]]:
+def jepsen_rows(log: KeyLog) -> list[dict[str, Any]]:
     """Return invocations and completions in time order, as rows in Jepsen's format.
 
     An operation with an unknown outcome completes with the type "info".

@@ -59,9 +59,13 @@ class PublicClient:
         self._node = cast("ServedNode", _SuspendingNode(config))
 
     def run(
-        self, op: KeyOperation, request: Request, rng: Random, then: Callable[[KeyOperation], None]
+        self,
+        op: KeyOperation,
+        request: Request,
+        rng: Random,
+        on_done: Callable[[KeyOperation], None],
     ) -> None:
-        """Run an operation, and call `then` when the client returns or raises an error."""
+        """Run an operation, and call `on_done` when the client returns or raises an error."""
         clients = self._clients
         names = rng.sample(clients.names, min(ADDRESSES_MAX, len(clients.names)))
         failover = Failover(tuple(names), RETRY_FOR_S, lambda: clients.now / SECOND, rng.randbytes)
@@ -76,7 +80,7 @@ class PublicClient:
                 clients.unanswered -= 1
                 if not op.ended:
                     clients.give_up(op)
-                then(op)
+                on_done(op)
                 return
             if isinstance(step, Attempt):
                 self._send(op, step, resume_operation)
@@ -86,7 +90,10 @@ class PublicClient:
         resume_operation(None)
 
     def _send(
-        self, op: KeyOperation, attempt: Attempt, then: Callable[[HttpReply | TransportError], None]
+        self,
+        op: KeyOperation,
+        attempt: Attempt,
+        on_done: Callable[[HttpReply | TransportError], None],
     ) -> None:
         handler: Coroutine[Any, Any, HttpReply] = serve(self._node, attempt.request)
 
@@ -94,12 +101,12 @@ class PublicClient:
             if isinstance(result, NoResponse):
                 handler.close()
                 sent = result.kind != "refused"
-                then(TransportError(attempt.address, result.kind, OSError(), sent=sent))
+                on_done(TransportError(attempt.address, result.kind, OSError(), sent=sent))
                 return
             try:
                 handler.send(result)
             except StopIteration as end:
-                then(end.value)
+                on_done(end.value)
             else:
                 raise AssertionError("a route handler sent a second request to the node")
 

@@ -25,7 +25,7 @@ from cluster.messages import GetRequest, PutRequest, RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import World
-from cluster.values.rooms import Keep
+from cluster.values.rooms import Durability
 from cluster.values.versions import Context
 
 READS: Final = 0.2
@@ -61,15 +61,15 @@ class QuizClients(KeyClients):
     def __init__(
         self,
         world: World,
-        names: list[str],
-        rooms: int,
+        node_names: list[str],
+        room_count: int,
         is_stable: Callable[[], bool],
         answers_per_s: float = 40.0,
     ) -> None:
-        super().__init__(world, names, CLIENT_TIMEOUT_US, kept_max=0)
+        super().__init__(world, node_names, CLIENT_TIMEOUT_US, kept_max=0)
         self._every_us = round(SECOND / answers_per_s) if answers_per_s else 0
         self._world = world
-        self._rooms = rooms
+        self._rooms = room_count
         self._is_stable = is_stable
         self._rng = world.random.stream("players")
         self._ledger = [ExpectedAnswer() for _ in range(KEYS_MAX)]
@@ -89,7 +89,7 @@ class QuizClients(KeyClients):
         self._world.after(COUNT_US, self._emit_totals)
         self._world.after(AUDIT_US, self._audit_periodically)
         for number in range(1, self._rooms + 1):
-            self._world.after(number * 50 * MS, lambda n=number: self._open(f"room-{n}", n))
+            self._world.after(number * 50 * MS, lambda n=number: self._open_room(f"room-{n}", n))
 
     # --- answers ---------------------------------------------------------------------------------
 
@@ -106,7 +106,7 @@ class QuizClients(KeyClients):
         else:
             self._write(self._turn % KEYS_MAX)
 
-    def write(self) -> None:
+    def send_extra_write(self) -> None:
         """Send one extra write, in addition to the steady workload. The write stores a quiz answer
         under the next key that isn't already being written.
         """
@@ -116,14 +116,16 @@ class QuizClients(KeyClients):
                 self._write(self._turn % KEYS_MAX)
                 return
 
-    def _write(self, index: int) -> None:
-        entry = self._ledger[index]
+    def _write(self, key_index: int) -> None:
+        entry = self._ledger[key_index]
         if entry.busy:
             return
         entry.busy = True
         value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"  # verbatim
         entry.possible.add(value)
-        op = self.history.begin_operation(index, "write", _key(index), self.now, value=value)
+        op = self.history.begin_operation(
+            key_index, "write", _key_name(key_index), self.now, value=value
+        )
 
         def on_done(op: KeyOperation) -> None:
             entry.busy = False
@@ -139,20 +141,22 @@ class QuizClients(KeyClients):
             else:
                 self.maybe += 1
 
-        request = PutRequest(_key(index).encode(), value.encode(), "text/plain", entry.context)
-        self.attempt(op, request, self._rng, on_done)
+        request = PutRequest(
+            _key_name(key_index).encode(), value.encode(), "text/plain", entry.context
+        )
+        self.send_with_retries(op, request, self._rng, on_done)
 
-    def _read(self, index: int) -> None:
+    def _read(self, key_index: int) -> None:
         def on_done(op: KeyOperation) -> None:
             self._attempts += 1
             if op.outcome == "ok":
                 self._successes += 1
 
-        self._send_read(index, on_done)
+        self._send_read(key_index, on_done)
 
-    def _send_read(self, key_index: int, then: Callable[[KeyOperation], None]) -> None:
-        op = self.history.begin_operation(key_index, "read", _key(key_index), self.now)
-        self.attempt(op, GetRequest(_key(key_index).encode()), self._rng, then)
+    def _send_read(self, key_index: int, on_done: Callable[[KeyOperation], None]) -> None:
+        op = self.history.begin_operation(key_index, "read", _key_name(key_index), self.now)
+        self.send_with_retries(op, GetRequest(_key_name(key_index).encode()), self._rng, on_done)
 
     def choose_node(self, rng: Random) -> str:
         """Choose a random node, or the next one that accepts connections, as the real client does."""
@@ -160,7 +164,7 @@ class QuizClients(KeyClients):
         in_order = *self.names[first:], *self.names[:first]
         return next(filter(self.nodes.takes, in_order), in_order[0])
 
-    def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
+    def retry_delay_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
         """Return how many microseconds to wait before retrying a request. The client waits only if
         the node rejected the request, and otherwise retries immediately.
         """
@@ -223,13 +227,15 @@ class QuizClients(KeyClients):
         """Make a room's process crash."""
         self._send_to_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
 
-    def run_quiz_room(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
-        """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
+    def run_quiz_room(
+        self, room: str, persistence: Durability, on_ack_count: Callable[[int], None]
+    ) -> None:
+        """Open a quiz room and submit answers to it. `persistence` specifies how the room's state is
         preserved if its node fails.
 
-        `then` is called with the number of acknowledged answers.
+        `on_ack_count` is called with the number of acknowledged answers.
         """
-        requests = short.short_quiz(room, keep)
+        requests = short.sample_quiz_requests(room, persistence)
         replies: list[bytes] = []
 
         def on_reply(reply: bytes) -> None:
@@ -237,17 +243,19 @@ class QuizClients(KeyClients):
             if len(replies) < len(requests):
                 self._request_with_retries(requests[len(replies)], on_reply)
             else:
-                then(sum(map(short.is_answer_counted, replies)))
+                on_ack_count(sum(map(short.is_answer_counted, replies)))
 
         self._request_with_retries(requests[0], on_reply)
 
-    def count_answers(self, room: str, keep: Keep, acknowledged: int) -> None:
+    def report_answer_count(self, room: str, persistence: Durability, ack_count: int) -> None:
         """Query the number of answers in a room, and report it in a `RoomCounted` event. The room
         must have been opened with `run_quiz_room`.
         """
 
         def on_reply(reply: bytes) -> None:
-            self._world.emit(RoomCounted(room, keep, acknowledged, short.parse_answer_count(reply)))
+            self._world.emit(
+                RoomCounted(room, persistence, ack_count, short.parse_answer_count(reply))
+            )
             self.counts += 1
 
         self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True), on_reply)
@@ -263,14 +271,14 @@ class QuizClients(KeyClients):
 
         self._send_to_room(request, on_reply)
 
-    def _open(self, room: str, number: int) -> None:
+    def _open_room(self, room: str, room_number: int) -> None:
         def on_opened(response: Response | None) -> None:
             if isinstance(response, RoomResponse):
                 self._world.after(ROOM_EVERY_US, lambda: self._send_player_message(room, 1))
             else:
-                self._world.after(SECOND, lambda: self._open(room, number))
+                self._world.after(SECOND, lambda: self._open_room(room, room_number))
 
-        argument = b'{"title": "Question %d"}' % number
+        argument = b'{"title": "Question %d"}' % room_number
         self._send_to_room(RoomRequest(room, "open", argument, "quiz"), on_opened)
 
     def _send_player_message(self, room: str, sequence: int) -> None:
@@ -305,5 +313,5 @@ class QuizClients(KeyClients):
         self._world.ask(name, request, respond_once)
 
 
-def _key(index: int) -> str:
+def _key_name(index: int) -> str:
     return f"quiz/answer{index}"

@@ -59,15 +59,15 @@ class RoomOperation(RetryableOperation):
     """Fencing token of the room process that responded."""
 
 
-def correct_choice_index(room: str, number: int) -> int:
+def correct_choice_index(room: str, question: int) -> int:
     """Return the index of the correct answer to a quiz question. The index is computed from the
     room's name and the question's number.
     """
-    return (len(room) + number) % CHOICES
+    return (len(room) + question) % CHOICES
 
 
-def points_for_question(room: str, number: int) -> int:
-    return 1 + (3 * len(room) + number) % POINTS
+def points_for_question(room: str, question: int) -> int:
+    return 1 + (3 * len(room) + question) % POINTS
 
 
 class RoomListener(Protocol):
@@ -82,7 +82,7 @@ class RoomListener(Protocol):
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None: ...
 
 
-Done = Callable[[RoomOperation], None]
+DoneCallback = Callable[[RoomOperation], None]
 
 
 class RoomClients(Clients[RoomOperation]):
@@ -123,14 +123,14 @@ class RoomClients(Clients[RoomOperation]):
         for number in range(1, self._workload.players + 1):
             self._start_client(f"p{number}", lambda rng, n=number: self._run_player(n, rng))
 
-    def _start_client(self, name: str, then: Callable[[Random], None]) -> None:
+    def _start_client(self, name: str, first_action: Callable[[Random], None]) -> None:
         self._numbers[name] = len(self._numbers) + 1
         rng = self._world.random.stream(f"rooms/{name}")
-        self.nodes.after(rng.randrange(SECOND), lambda: then(rng))
+        self.nodes.after(rng.randrange(SECOND), lambda: first_action(rng))
 
-    def _after_think_time(self, rng: Random, speedup: int, then: Callable[[Random], None]) -> None:
+    def _schedule_action(self, rng: Random, speedup: int, action: Callable[[Random], None]) -> None:
         think = int(rng.expovariate(1) * self._workload.think_us) // speedup
-        self.nodes.after(think + 1, lambda: then(rng))
+        self.nodes.after(think + 1, lambda: action(rng))
 
     def _start_operation(
         self,
@@ -138,7 +138,7 @@ class RoomClients(Clients[RoomOperation]):
         action: RoomAction,
         request: RoomRequest,
         rng: Random,
-        then: Done,
+        on_done: DoneCallback,
         *,
         idempotent: bool = False,
         question: int = 0,
@@ -159,7 +159,7 @@ class RoomClients(Clients[RoomOperation]):
             question=question,
             points=points,
         )
-        self.attempt(self.log.begin(op), request, rng, then)
+        self.send_with_retries(self.log.begin(op), request, rng, on_done)
 
     # --- hosts ----------------------------------------------------------------------------------
 
@@ -170,7 +170,7 @@ class RoomClients(Clients[RoomOperation]):
         closed = [room for room in own_rooms if room.name in self._to_open]
         speedup = OPENING_SPEEDUP if closed else 1
         act_again = partial(self._run_quiz_host, host_number)
-        on_done: Done = lambda _op: self._after_think_time(rng, speedup, act_again)  # noqa: E731
+        on_done: DoneCallback = lambda _op: self._schedule_action(rng, speedup, act_again)  # noqa: E731
         name = f"host{host_number}"
         if closed:
             self._open_room(name, closed[0], rng, on_done)
@@ -183,11 +183,15 @@ class RoomClients(Clients[RoomOperation]):
             self._to_open[room.name] = None
             self._start_operation(name, "close", RoomRequest(room.name, "close"), rng, on_done)
         elif roll < CRASHES:
-            self._start_operation(name, "crash", room_call(room.name, {"crash": {}}), rng, on_done)
+            self._start_operation(
+                name, "crash", build_room_call(room.name, {"crash": {}}), rng, on_done
+            )
         else:
             self._pose_question(name, room.name, rng, on_done)
 
-    def _open_room(self, host: str, room: SimulatedRoom, rng: Random, on_done: Done) -> None:
+    def _open_room(
+        self, host: str, room: SimulatedRoom, rng: Random, on_done: DoneCallback
+    ) -> None:
         def on_opened(op: RoomOperation) -> None:
             if op.outcome == "ok":
                 self._to_open.pop(room.name, None)
@@ -198,7 +202,7 @@ class RoomClients(Clients[RoomOperation]):
         request = RoomRequest(room.name, "open", b"{}", "quiz", room.keep)
         self._start_operation(host, "open", request, rng, on_opened, idempotent=True)
 
-    def _pose_question(self, host: str, room: str, rng: Random, on_done: Done) -> None:
+    def _pose_question(self, host: str, room: str, rng: Random, on_done: DoneCallback) -> None:
         number = self._latest_question.get(room, 0) + 1
         self._latest_question[room] = number
         question: dict[str, Any] = {
@@ -210,20 +214,20 @@ class RoomClients(Clients[RoomOperation]):
         }
         if rng.random() < 1 / 2:
             question["closes_ms"] = rng.randint(200, 20_000)
-        request = room_call(room, {"ask": question}, idempotent=True)
+        request = build_room_call(room, {"ask": question}, idempotent=True)
         self._start_operation(host, "ask", request, rng, on_done, idempotent=True, question=number)
 
     # --- players --------------------------------------------------------------------------------
 
-    def _run_player(self, number: int, rng: Random) -> None:
+    def _run_player(self, player_id: int, rng: Random) -> None:
         if self.stopped:
             return
-        name = f"p{number}"
-        act_again = partial(self._run_player, number)
-        on_done: Done = lambda _op: self._after_think_time(rng, 1, act_again)  # noqa: E731
+        name = f"p{player_id}"
+        act_again = partial(self._run_player, player_id)
+        on_done: DoneCallback = lambda _op: self._schedule_action(rng, 1, act_again)  # noqa: E731
         active_rooms = list(self._latest_question)
         if not active_rooms:
-            self._after_think_time(rng, 1, act_again)
+            self._schedule_action(rng, 1, act_again)
             return
         room = rng.choice(active_rooms)
         answered = self._answered.setdefault(name, {})
@@ -234,25 +238,32 @@ class RoomClients(Clients[RoomOperation]):
             self._start_operation(name, "cheer", request, rng, on_done)
         elif roll < CHEERS + JOINS:
             self._start_operation(
-                name, "join", room_call(room, {"join": {"player": name}}), rng, on_done
+                name, "join", build_room_call(room, {"join": {"player": name}}), rng, on_done
             )
         elif roll < CHEERS + JOINS + SCORE_REQUEST_FRACTION or answered.get(room, 0) >= question:
             self._start_operation(
-                name, "scores", room_call(room, {"scores": {}}, idempotent=True), rng, on_done
+                name, "scores", build_room_call(room, {"scores": {}}, idempotent=True), rng, on_done
             )
         else:
             answered[room] = question
-            self._submit_answer(name, room, question, rng, on_done, idempotent=number % 2 == 0)
+            self._submit_answer(name, room, question, rng, on_done, idempotent=player_id % 2 == 0)
 
     def _submit_answer(
-        self, player: str, room: str, number: int, rng: Random, on_done: Done, *, idempotent: bool
+        self,
+        player: str,
+        room: str,
+        question: int,
+        rng: Random,
+        on_done: DoneCallback,
+        *,
+        idempotent: bool,
     ) -> None:
-        choice = correct_choice_index(room, number)
-        worth = points_for_question(room, number)
+        choice = correct_choice_index(room, question)
+        worth = points_for_question(room, question)
         if rng.random() >= RIGHT:
             choice, worth = (choice + 1) % CHOICES, 0
-        body = {"answer": {"player": player, "question": number, "choice": choice}}
-        request = room_call(room, body, idempotent=idempotent)
+        body = {"answer": {"player": player, "question": question, "choice": choice}}
+        request = build_room_call(room, body, idempotent=idempotent)
         self._start_operation(
             player,
             "answer",
@@ -260,7 +271,7 @@ class RoomClients(Clients[RoomOperation]):
             rng,
             on_done,
             idempotent=idempotent,
-            question=number,
+            question=question,
             points=worth,
         )
 
@@ -273,14 +284,14 @@ class RoomClients(Clients[RoomOperation]):
         hurried = operation.repeatable and operation.tries < self.tries_max
         return RETRY_TIMEOUT_US if hurried else ROOM_TIMEOUT_US
 
-    def before_request(self, name: str, operation: RoomOperation) -> object:
+    def before_request(self, node: str, operation: RoomOperation) -> object:
         """Notify the listener that a request is about to be sent. Return the value that the
         listener wants to receive with the response.
         """
-        return self._listener.asks(name, operation.key)
+        return self._listener.asks(node, operation.key)
 
     def on_response(
-        self, operation: RoomOperation, response: Response | None, asked: object
+        self, operation: RoomOperation, response: Response | None, attempt_state: object
     ) -> None:
         op = operation
         match response:
@@ -293,7 +304,7 @@ class RoomClients(Clients[RoomOperation]):
                 elif op.action == "answer":
                     reply = json.loads(response.reply)
                     op.counted = op.counted or "right" in reply
-                self._listener.told(asked, op, response)
+                self._listener.told(attempt_state, op, response)
             case Refusal(status=status):
                 if status != 504:
                     op.unrejected_tries -= 1
@@ -305,5 +316,5 @@ class RoomClients(Clients[RoomOperation]):
                 pass  # The node died before it responded.
 
 
-def room_call(room: str, body: dict[str, Any], *, idempotent: bool = False) -> RoomRequest:
+def build_room_call(room: str, body: dict[str, Any], *, idempotent: bool = False) -> RoomRequest:
     return RoomRequest(room, "call", json.dumps(body).encode(), again=idempotent)

@@ -19,8 +19,8 @@ from cluster.sim.interactive.manual_requests import (
     ReplicaQuery,
     RequestResult,
 )
-from cluster.sim.options import FaultsName
-from cluster.values.faults import FaultOrder
+from cluster.sim.options import FaultProfile
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from cluster.values.versions import Versions
@@ -31,7 +31,7 @@ class Setup(Struct, frozen=True, tag="setup"):
 
     seed: int
     nodes: int
-    faults: FaultsName = "calm"
+    faults: FaultProfile = "calm"
     duration_us: int = msgspec.field(name="lasting_us", default=0)
     """Duration of the fault schedule, counted from when the cluster has formed."""
     rooms: int = 8
@@ -45,7 +45,7 @@ class Setup(Struct, frozen=True, tag="setup"):
     """Number of replicas of each key (N). The default quorums are a majority of them."""
 
 
-class Play(Struct, frozen=True, tag="play"):
+class AdvanceTime(Struct, frozen=True, tag="play"):
     """A command that advances the simulation."""
 
     until: int
@@ -70,7 +70,7 @@ class StepOnce(Struct, frozen=True, tag="step"):
 class ManualFault(Struct, frozen=True, tag="act"):
     """A command from the user that injects or heals a fault."""
 
-    verb: FaultOrder
+    verb: FaultCommand
     subject: str = ""
     """The comma-separated arguments: usually one node, two nodes for `cut`, one side for
     `partition`, a percentage for `lose`, or a node and milliseconds for `slow`. An amount of 0 ends
@@ -82,7 +82,7 @@ class Rewind(Struct, frozen=True, tag="rewind"):
     """A command that moves the simulation back to the time `to`. The simulation restarts from the
     beginning and replays the user's actions up to that time.
 
-    Subsequent `Play` commands advance the replay. Actions after `to` are discarded.
+    Subsequent `AdvanceTime` commands advance the replay. Actions after `to` are discarded.
     """
 
     to: int
@@ -103,7 +103,7 @@ class Replay(Struct, frozen=True, tag="replay"):
     to: int
 
 
-WatchOrder = Setup | Replay | Play | StepOnce | Rewind | ReplicaQuery | UserAction
+SimCommand = Setup | Replay | AdvanceTime | StepOnce | Rewind | ReplicaQuery | UserAction
 
 
 RejectionCode = Literal[
@@ -114,7 +114,7 @@ RejectionCode = Literal[
 """The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
 
 
-class WatchResponse(Struct, frozen=True):
+class SimResponse(Struct, frozen=True):
     """The simulation's response to a command. It includes the current simulated time and the new
     events.
     """

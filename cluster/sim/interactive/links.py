@@ -22,7 +22,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import asdict, fields
 
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
@@ -56,7 +56,7 @@ class LinkError(Exception):
     """A link is malformed, or exceeds a limit."""
 
 
-class Link(Struct, frozen=True):
+class ReplayLink(Struct, frozen=True):
     setup: Setup = DEFAULT_SETUP
     actions: tuple[tuple[int, UserAction], ...] = ()
     """The user's actions in order, each with its simulated time."""
@@ -78,30 +78,30 @@ def simulator_fingerprint() -> str:
     return digest.hexdigest()[:8]
 
 
-def link_notice(link: Link, fingerprint: str) -> str:
+def replay_notice_text(link: ReplayLink, fingerprint: str) -> str:
     """Return the notice for a link that is opened in the simulator with this fingerprint."""
     if link.fingerprint not in ("", fingerprint):
         return MAY_DIFFER
     return "This link replays a run. You can take over at any time." if link.actions else ""
 
 
-def format_link(link: Link) -> str:
+def format_link(link: ReplayLink) -> str:
     """Return the URL fragment for a link, without `#`. Raise `LinkError` if it exceeds a limit."""
     defaults = asdict(DEFAULT_SETUP) | {"seed": None}
     parts = [(name, value) for name, value in asdict(link.setup).items() if value != defaults[name]]
-    parts += [("do", f"{_seconds(at)} {_format_action(action)}") for at, action in link.actions]
-    if link.shown_from != Link().shown_from:
-        parts.append(("at", _seconds(link.shown_from)))
+    parts += [("do", f"{_format_time(at)} {_format_action(action)}") for at, action in link.actions]
+    if link.shown_from != ReplayLink().shown_from:
+        parts.append(("at", _format_time(link.shown_from)))
     optional = {"tab": link.tab, "lesson": link.lesson, "sim": link.fingerprint}
     text = urlencode([*parts, *(part for part in optional.items() if part[1])], safe=",")
     parse_link(f"#{text}")
     return text
 
 
-def parse_link(text: str, tabs: Collection[str] | None = None) -> Link:
+def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLink:
     """Parse a URL, or only its fragment with the `#`. Raise `LinkError` if it is invalid.
 
-    `tabs` has the names of the dashboard's tabs. If it is None, any name is accepted.
+    `valid_tabs` has the names of the dashboard's tabs. If it is None, any name is accepted.
     """
     if len(text) > CHARACTERS_MAX:
         raise LinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
@@ -117,10 +117,10 @@ def parse_link(text: str, tabs: Collection[str] | None = None) -> Link:
         raise LinkError("only `do` can appear more than once in a link")
     if "lesson" in named and len(parts) > 1:
         raise LinkError("a link to a lesson cannot have other parts")
-    shown_from = _parse_time(named.pop("at")) if "at" in named else Link().shown_from
+    shown_from = _parse_time(named.pop("at")) if "at" in named else ReplayLink().shown_from
     fingerprint, tab, lesson = (named.pop(name, "") for name in ("sim", "tab", "lesson"))
-    if tab and tabs is not None and tab.lower() not in tabs:
-        raise LinkError(f"there is no tab {tab[:40]!r} (the tabs are {', '.join(tabs)})")
+    if tab and valid_tabs is not None and tab.lower() not in valid_tabs:
+        raise LinkError(f"there is no tab {tab[:40]!r} (the tabs are {', '.join(valid_tabs)})")
     if not re.fullmatch(r"([1-9][0-9]{0,2})?", lesson):
         raise LinkError(f"{lesson[:40]!r} is not the number of a lesson")
     setup = _parse_setup(named)
@@ -132,12 +132,12 @@ def parse_link(text: str, tabs: Collection[str] | None = None) -> Link:
         for _, action in actions:
             if isinstance(action, ManualRequest) and action.node not in names:
                 raise LinkError(f"there is no node {action.node!r}")
-    return Link(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
+    return ReplayLink(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
 
 
-def _parse_setup(named: dict[str, str]) -> Setup:
+def _parse_setup(url_params: dict[str, str]) -> Setup:
     values, types = asdict(DEFAULT_SETUP), {field.name: field.type for field in fields(Setup)}
-    for name, text in named.items():
+    for name, text in url_params.items():
         if name not in types:
             raise LinkError(f"a link has no setting named {name[:40]!r}")
         try:
@@ -151,11 +151,11 @@ def _parse_setup(named: dict[str, str]) -> Setup:
     return Setup(**values)
 
 
-def _seconds(at: int) -> str:
+def _format_time(at: TimeUs) -> str:
     return f"{(at - START) / SECOND:.6f}".rstrip("0").rstrip(".")
 
 
-def _parse_time(text: str) -> int:
+def _parse_time(text: str) -> TimeUs:
     is_number = re.fullmatch(r"[0-9]{1,6}(\.[0-9]{1,6})?", text)
     if not is_number or (since_start := round(float(text) * SECOND)) > TIME_MAX_US:
         limit = TIME_MAX_US // SECOND
@@ -192,7 +192,7 @@ def _format_action(action: UserAction) -> str:
     return shlex.join([action.kind, action.node, action.key.decode(), *values, *options])
 
 
-def _parse_action(text: str, number: int) -> UserAction:
+def _parse_action(text: str, request_id: int) -> UserAction:
     """Parse a fault (`kill n3`), a request (`put n1 KEY VALUE w=1`) or a step command. Raise
     `ValueError` if it is invalid.
     """
@@ -207,7 +207,7 @@ def _parse_action(text: str, number: int) -> UserAction:
     if not re.fullmatch(r"n[0-9]{1,2}( (r|w|increments)=[0-9])*", " ".join([node, *rest])):
         raise ValueError(text)
     options = {name: int(digit) for name, digit in (word.split("=") for word in rest)}
-    request = {"number": number, "kind": kind, "node": node, "key": key.encode()}
+    request = {"number": request_id, "kind": kind, "node": node, "key": key.encode()}
     return msgspec.convert(
         options | request | {"value": value.encode()}, ManualRequest, strict=False
     )

@@ -9,15 +9,16 @@ from cluster.config import (
     MS,
 )
 from cluster.inputs import DrainCommand
-from cluster.sim.faults import Episode, FaultEpisodeInjector
+from cluster.sim.faults import FaultEpisodeInjector, TimedFault
 from cluster.sim.interactive.commands import ManualFault, RejectionCode
 from cluster.sim.simulator import World
+from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.faults import (
     BY_ORDER,
     DELAY_MS_MAX,
     LOST_PERCENT_MAX,
     ONE_WAY,
-    FaultOrder,
+    FaultCommand,
     LastingFault,
     describe_link,
 )
@@ -26,7 +27,7 @@ FIRST_NUMBER: Final = 1_000_000
 """First number for manual episodes, which is far above the numbers of scheduled ones."""
 CUTS: Final[frozenset[LastingFault]] = frozenset({"cut", "partition", "isolate"})
 HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "wipe", "leave"})
-NEEDS_A_PROCESS: Final[frozenset[FaultOrder]] = frozenset(
+NEEDS_A_PROCESS: Final[frozenset[FaultCommand]] = frozenset(
     {"drain", "kill", "leave", "pause", "resume"}
 )
 UNDO_MAX: Final = 100
@@ -54,10 +55,10 @@ class ManualFaults:
         self._world = world
         self._faults = faults
         self._last_number = FIRST_NUMBER
-        self._undo_stack: list[Episode] = []
+        self._undo_stack: list[TimedFault] = []
         """The episodes that undo can end, oldest first."""
 
-    def perform(self, action: ManualFault) -> str:
+    def perform(self, action: ManualFault) -> ActionSummary:
         """Apply a fault command and return a clause in the past tense, such as "killed n3". Raise
         `FaultRefusedError` if the command is invalid.
         """
@@ -67,7 +68,7 @@ class ManualFaults:
             case "undo":
                 return self._undo_last_fault()
             case "heal" | "reconnect":
-                if not self._heal_faults(CUTS):
+                if not self._try_heal_faults(CUTS):
                     raise FaultRefusedError("no link is cut", "nothing-to-undo")
                 return "healed all links"
             case "lose":
@@ -83,69 +84,71 @@ class ManualFaults:
                     if name not in self._world.hosts:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if is_split:
-                    return self._split(verb, names, one_way=ONE_WAY in words)
+                    return self._cut_links(verb, names, one_way=ONE_WAY in words)
                 return self._apply_to_node(verb, action.subject)
 
-    def _set_packet_loss(self, percent: int) -> str:
+    def _set_packet_loss(self, percent: int) -> ActionSummary:
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise FaultRefusedError(
                 f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
             )
-        lossy = self._heal_faults({"loss"})
+        lossy = self._try_heal_faults({"loss"})
         if not percent:
             if not lossy:
                 raise FaultRefusedError("no packet loss is being injected", "nothing-to-undo")
             return "stopped the packet loss"
         for name in self._faults.expected:
-            self._begin("loss", name, amount=percent * 10)
+            self._inject("loss", name, amount=percent * 10)
         return f"set the packet loss to {percent} %"
 
-    def _set_node_delay(self, name: str, delay_ms: int) -> str:
+    def _set_node_delay(self, name: str, delay_ms: int) -> ActionSummary:
         if name not in self._world.hosts:
             raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
         if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise FaultRefusedError(
                 f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
             )
-        slow = self._heal_faults({"delay"}, name)
+        slow = self._try_heal_faults({"delay"}, name)
         if not delay_ms:
             if not slow:
                 raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
             return f"removed the delay of {name}"
-        self._begin("delay", name, amount=delay_ms * MS)
+        self._inject("delay", name, amount=delay_ms * MS)
         return f"delayed the packets from {name} by {delay_ms:,} ms"
 
-    def _split(self, verb: FaultOrder, names: tuple[str, ...], *, one_way: bool) -> str:
+    def _cut_links(
+        self, verb: FaultCommand, names: tuple[str, ...], *, one_way: bool
+    ) -> ActionSummary:
         if verb == "cut":
             if len(set(names)) != 2:
                 raise FaultRefusedError(
                     "specify two different nodes to cut the link between them", "invalid-link"
                 )
-            self._begin("cut", *names, amount=int(not one_way))
+            self._inject("cut", *names, amount=int(not one_way))
             return f"cut {describe_link(*names, one_way=one_way)}"
         if len(set(names)) >= len(self._faults.expected):
             raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
-        self._begin("partition", *names)
+        self._inject("partition", *names)
         return f"partitioned {' '.join(names)} from the other nodes"
 
-    def _apply_to_node(self, verb: FaultOrder, name: str) -> str:
+    def _apply_to_node(self, verb: FaultCommand, name: str) -> ActionSummary:
         host = self._world.host(name)
         if verb == "start":
             if host.node is not None:
                 raise FaultRefusedError(f"{name} is already running", "already-running")
-            self._heal_faults(HELD_DOWN, name)
+            self._try_heal_faults(HELD_DOWN, name)
             return f"restarted {name}"
         if verb == "isolate":
-            if self._heal_faults({"isolate"}, name):
+            if self._try_heal_faults({"isolate"}, name):
                 return f"healed the links of {name}"
-            self._begin("isolate", name)
+            self._inject("isolate", name)
             return f"cut the links of {name}"
         if verb == "wipe":
-            self._begin("wipe", name)
+            self._inject("wipe", name)
             return f"wiped the disk of {name}"
         if verb not in NEEDS_A_PROCESS:
             fault = BY_ORDER[verb]
-            self._begin(cast("LastingFault", fault.kind), name)
+            self._inject(cast("LastingFault", fault.kind), name)
             return f'injected the fault "{fault.kind}" into {name}'
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
@@ -154,16 +157,16 @@ class ManualFaults:
             self._world.ask(name, DrainCommand(on=True), lambda _response: None)
             return f"started moving the partitions of {name} to other nodes"
         if verb == "kill" or verb == "leave":
-            self._begin(verb, name)
+            self._inject(verb, name)
             return f"killed {name}" if verb == "kill" else f"asked {name} to leave the cluster"
-        if self._heal_faults({"pause"}, name):
+        if self._try_heal_faults({"pause"}, name):
             return f"resumed {name}"
         if verb == "resume":
             raise FaultRefusedError(f"{name} is not paused", "not-paused")
-        self._begin("pause", name)
+        self._inject("pause", name)
         return f"paused {name}"
 
-    def _add_node(self) -> str:
+    def _add_node(self) -> ActionSummary:
         number = len(self._world.hosts) + 1
         if number > NODES_MAX:
             raise FaultRefusedError(
@@ -172,36 +175,36 @@ class ManualFaults:
         while f"n{number}" in self._world.hosts:
             number += 1
         self._world.host(f"n{number}")
-        self._faults.update_links()  # The new node must not connect the sides of a split.
-        self._begin("join", f"n{number}")
+        self._faults.apply_link_faults()  # The new node must not connect the sides of a split.
+        self._inject("join", f"n{number}")
         lossy = next((e for e in self._faults.active_episodes() if e.kind == "loss"), None)
         if lossy is not None:
-            self._begin("loss", f"n{number}", amount=lossy.amount)
+            self._inject("loss", f"n{number}", amount=lossy.amount)
         return f"added n{number}"
 
-    def _undo_last_fault(self) -> str:
+    def _undo_last_fault(self) -> ActionSummary:
         while self._undo_stack:
             episode = self._undo_stack.pop()
-            if episode.kind == "loss" and self._heal_faults({"loss"}):
+            if episode.kind == "loss" and self._try_heal_faults({"loss"}):
                 return "undid the packet loss"
-            if self._faults.end(episode.number):
+            if self._faults.try_heal_fault(episode.number):
                 return f'undid the fault "{episode.kind}" of {episode.subject}'
         raise FaultRefusedError("nothing to undo", "nothing-to-undo")
 
-    def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
+    def _inject(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
         self._last_number += 1
-        episode = Episode(self._last_number, kind, 0, 0, name, peers, amount)
+        episode = TimedFault(self._last_number, kind, 0, 0, name, peers, amount)
         self._undo_stack = [*self._undo_stack, episode][-UNDO_MAX:]
-        self._faults.begin(episode)
+        self._faults.inject(episode)
 
-    def _heal_faults(self, kinds: Container[LastingFault], name: str | None = None) -> bool:
+    def _try_heal_faults(self, kinds: Container[LastingFault], name: str | None = None) -> bool:
         """Heal the active faults of the given kinds on one node or, by default, on all nodes.
         Return whether there were any.
         """
         active = self._faults.active_episodes()
         numbers = [e.number for e in active if e.kind in kinds and name in (None, e.subject)]
         for number in numbers:
-            self._faults.end(number)
+            self._faults.try_heal_fault(number)
         return bool(numbers)
 
 

@@ -24,7 +24,7 @@ from cluster.messages import (
 )
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
-from cluster.sim.stepping.focus import Call
+from cluster.sim.stepping.focus import UserRequest
 from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
@@ -88,9 +88,9 @@ class RequestResult(Struct, frozen=True):
     """The `StepState.serial` of the step that finished the request, or None outside step mode."""
 
 
-class _Sent(Struct):
+class _PendingRequest(Struct):
     request: ManualRequest
-    call: Call
+    call: UserRequest
     at: int
     overlapped: int = 0
     write_sent: bool = False
@@ -114,7 +114,7 @@ class ManualRequests:
     def __init__(self, world: World, stepper: Stepper | None = None) -> None:
         self._world = world
         self._stepper = stepper or Stepper(world)
-        self._sent: dict[int, _Sent] = {}
+        self._sent: dict[int, _PendingRequest] = {}
         self._results: list[RequestResult] = []
         self._keys: dict[int, str] = {}
         """The keys of unfinished and recent requests, in the text form that facts use."""
@@ -124,11 +124,11 @@ class ManualRequests:
     def send(self, request: ManualRequest) -> None:
         number, world = request.number, self._world
         self._keys[number] = format_key(request.key)
-        is_get, ask = request.kind == "get", self._stepper.gate.ask
-        call = Call(request.label, request.key, is_get, world.now + TIMEOUT_US)
-        self._sent[number] = _Sent(request, call, world.now)
+        is_get, ask = request.kind == "get", self._stepper.gate.send_request
+        call = UserRequest(request.label, request.key, is_get, world.now + TIMEOUT_US)
+        self._sent[number] = _PendingRequest(request, call, world.now)
         call.node, call.prepares = request.node, not is_get
-        self._stepper.follow(call)
+        self._stepper.track_request(call)
         if request.node not in world.hosts:
             self._finish(number, None)
             return
@@ -156,7 +156,7 @@ class ManualRequests:
         results, self._results = self._results, []
         return results
 
-    def caused_fact(self, fact: Fact) -> bool:
+    def is_caused_by_request(self, fact: Fact) -> bool:
         """Return whether an event (fact) was caused by one of the user's requests. Call this method
         for every fact, in order.
         """
@@ -175,26 +175,33 @@ class ManualRequests:
             self._facts.add(fact.id)
         return claimed
 
-    def _finish(self, number: int, response: Response | None) -> None:
-        if number not in self._sent:
+    def _finish(self, request_id: int, response: Response | None) -> None:
+        if request_id not in self._sent:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
-        sent = self._sent.pop(number)
+        sent = self._sent.pop(request_id)
         sent.call.finish(response, write_sent=sent.write_sent)
         for other in self._sent.values():
             other.overlapped += 1
-        request, step = sent.request, self._stepper.running_step
+        request, step = sent.request, self._stepper.current_step_id
         others = (other.request for other in self._sent.values())
         writes = tuple(o.value for o in others if (o.kind, o.key) == ("put", request.key))
         self._results.append(
             RequestResult(
-                number, response, sent.write_sent, request, sent.at, sent.overlapped, writes, step
+                request_id,
+                response,
+                sent.write_sent,
+                request,
+                sent.at,
+                sent.overlapped,
+                writes,
+                step,
             )
         )
-        self._world.after(LINGER_US, lambda: self._stop_tracking(number))
+        self._world.after(LINGER_US, lambda: self._stop_tracking(request_id))
 
-    def _stop_tracking(self, number: int) -> None:
-        self._keys.pop(number, None)
+    def _stop_tracking(self, request_id: int) -> None:
+        self._keys.pop(request_id, None)
         if not self._keys:
             self._facts.clear()
             self._messages.clear()

@@ -1,6 +1,6 @@
 """An interactive simulation that the user watches and injects faults into (`masterless sim`).
 
-`WatchSession` handles one command at a time: first `Setup`, then `Play`, `StepOnce`, `ManualFault`
+`WatchSession` handles one command at a time: first `Setup`, then `AdvanceTime`, `StepOnce`, `ManualFault`
 or `Rewind`. The facts depend only on the setup and on the manual faults with their times, not on
 how the time was divided into commands. A rewind therefore replays from the start instead of storing
 snapshots. Before a manual fault, all events that are due in the same microsecond run first.
@@ -47,16 +47,16 @@ from cluster.node import SAVED_STATE, SavedState
 from cluster.sim.clients.quiz import QuizClients
 from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
+    AdvanceTime,
     ManualFault,
-    Play,
     RejectionCode,
     Replay,
     Rewind,
     Setup,
+    SimCommand,
+    SimResponse,
     StepOnce,
     UserAction,
-    WatchOrder,
-    WatchResponse,
 )
 from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
 from cluster.sim.interactive.manual_requests import (
@@ -65,10 +65,10 @@ from cluster.sim.interactive.manual_requests import (
     ReplicaQuery,
     stored_versions,
 )
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
-from cluster.sim.stepping.gate import StepRefusedError
+from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.undo import Checkpoints
 from cluster.values.faults import LastingFault
@@ -108,10 +108,10 @@ STEP_MAX_US: Final = 2 * SECOND
 """Maximum simulated time for one step, in case no fact occurs."""
 
 
-class WatchedWorld:
+class InteractiveSim:
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
-        options = draw_options(setup.seed, setup.faults, setup.duration_us, setup.nodes)
+        options = options_from_seed(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
         config = config_for_cluster(setup.nodes, kind, setup.profile, setup.replicas)
@@ -148,7 +148,7 @@ class WatchedWorld:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def advance(self, command: Play) -> bool:
+    def try_advance(self, command: AdvanceTime) -> bool:
         """Advance the simulation, and return whether it reached the requested time. In step mode,
         time stands still.
         """
@@ -191,9 +191,9 @@ class WatchedWorld:
             return has_progress or perf_counter_ns() > until
 
         if not self.stepper.active:
-            self.world.until(is_done, STEP_MAX_US)
+            self.world.run_until(is_done, STEP_MAX_US)
 
-    def act(self, action: UserAction) -> str:
+    def apply_action(self, action: UserAction) -> ActionSummary:
         """Inject a fault, send a client request or apply a step command on the user's behalf, and
         return a status message. Raise `FaultRefusedError` if the action is invalid.
         """
@@ -214,27 +214,27 @@ class WatchedWorld:
         self.done.append((at, action))
         return message
 
-    def _perform(self, action: UserAction) -> str:
+    def _perform(self, action: UserAction) -> ActionSummary:
         if isinstance(action, StepCommand):
             if action.verb == "step" and not self.done and len(self.world.hosts) <= NODES_MAX:
                 # A cluster that is still forming would reject every read and write.
                 self.world.run(max(self.world.now, START + WORKLOAD_START_US))
             return self.stepper.perform(action)
         if isinstance(action, ManualFault):
-            return self.stepper.inject(lambda: self.acts.perform(action))
-        return self.stepper.start(
+            return self.stepper.inject_fault(lambda: self.acts.perform(action))
+        return self.stepper.start_request(
             f"{action.label} through {action.node}", lambda: self.requests.send(action)
         )
 
-    def _undo_step(self) -> str:
+    def _undo_step(self) -> ActionSummary:
         """Return to the state before the last step. The facts and results up to that state have
         already been reported, so they aren't reported again.
         """
         kept = self.done[:-1]
-        if not self._checkpoints.restore(len(kept)):
+        if not self._checkpoints.try_restore(len(kept)):
             raise FaultRefusedError("there is no step to undo", "nothing-to-undo")
         for _, action in kept[len(self.done) :]:
-            self.act(action)
+            self.apply_action(action)
         self.take_facts()
         self.requests.take_results()
         return "You undid the last step."
@@ -281,7 +281,7 @@ class WatchedWorld:
     def _on_fact(self, fact: Fact) -> None:
         fact = self._in_simulated_time(fact)
         payload = fact.payload
-        if self.requests.caused_fact(fact):
+        if self.requests.is_caused_by_request(fact):
             self.facts.append(fact)
             return
         if self._sampled_nodes is not None and self._should_omit(fact):
@@ -340,19 +340,19 @@ def sample_evenly(names: Sequence[str], count: int) -> list[str]:
 
 
 def config_for_cluster(
-    nodes: int,
+    size: int,
     kind: ArchitectureName = "masterless",
     profile_name: ProfileName | None = None,
     replicas: int = 3,
 ) -> Config:
     """Return the node configuration for a simulated cluster of this size."""
-    profile = PROFILES[profile_name] if profile_name else DEMO if nodes < LARGE else LAN
-    partitions = next(count for largest, count in PARTITIONS if nodes <= largest)
+    profile = PROFILES[profile_name] if profile_name else DEMO if size < LARGE else LAN
+    partitions = next(count for largest, count in PARTITIONS if size <= largest)
     observe = ObserveConfig(
-        pulse_period_us=250 * MS if nodes <= 20 else SECOND,
-        traced_messages_per_s=max(2, TRACED_PER_S // nodes),
+        pulse_period_us=250 * MS if size <= 20 else SECOND,
+        traced_messages_per_s=max(2, TRACED_PER_S // size),
     )
-    founders = tuple(node_names(nodes)) if kind != "masterless" else ()
+    founders = tuple(node_names(size)) if kind != "masterless" else ()
     data = replace(profile.data, read_quorum=replicas // 2 + 1, write_quorum=replicas // 2 + 1)
     return replace(
         profile,
@@ -392,7 +392,7 @@ class WatchSession:
     """
 
     def __init__(self, setup: Setup | None = None) -> None:
-        self._world = WatchedWorld(setup) if setup is not None else None
+        self._world = InteractiveSim(setup) if setup is not None else None
         """The simulation, or None before the first `Setup`."""
         self._replay_queue: list[tuple[int, UserAction]] = []
         """The actions that remain to be replayed after a rewind."""
@@ -401,27 +401,27 @@ class WatchSession:
         self._restarted = True
 
     @property
-    def simulation(self) -> WatchedWorld:
+    def simulation(self) -> InteractiveSim:
         assert self._world is not None, "the first command must be a Setup"
         return self._world
 
     @property
-    def actions(self) -> tuple[tuple[int, UserAction], ...]:
+    def timed_actions(self) -> tuple[tuple[int, UserAction], ...]:
         """The actions that have been performed or are scheduled, with their times."""
         return (*self.simulation.done, *self._replay_queue)
 
-    def handle_command(self, command: WatchOrder) -> WatchResponse:
+    def handle_command(self, command: SimCommand) -> SimResponse:
         match command:
             case Setup():
                 self.__init__(command)
             case Replay(setup, actions, to):
                 self.__init__(setup)
                 self._replay_queue, self._rewind_target = list(actions), to
-            case Play():
+            case AdvanceTime():
                 return self._advance_simulation(command)
             case StepOnce():
                 if self._is_rewinding():
-                    return self._build_response(refused=STILL_REWINDING, code="rewinding")
+                    return self._build_response(error_text=STILL_REWINDING, code="rewinding")
                 self._replay_queue.clear()
                 self.simulation.step(command)
             case ManualFault() | ManualRequest() | StepCommand():
@@ -432,43 +432,45 @@ class WatchSession:
                 )
             case Rewind(to):
                 done = [(at, act) for at, act in self.simulation.done if at <= to]
-                self._world = WatchedWorld(self.simulation.setup)
+                self._world = InteractiveSim(self.simulation.setup)
                 self._replay_queue, self._rewind_target, self._restarted = done, to, True
         return self._build_response()
 
     def _build_response(
         self,
         *,
-        behind: bool = False,
+        lagging: bool = False,
         message: str = "",
-        refused: str = "",
+        error_text: str = "",
         code: RejectionCode = "",
-    ) -> WatchResponse:
+    ) -> SimResponse:
         restarted, self._restarted = self._restarted, False
         world = self.simulation.world
         facts = self.simulation.take_facts()
         results = self.simulation.requests.take_results()
-        response = WatchResponse(
-            world.now, facts, message, refused, restarted, behind, world.handled, code, results
+        response = SimResponse(
+            world.now, facts, message, error_text, restarted, lagging, world.handled, code, results
         )
         return replace(response, stepping=self.simulation.stepper.state())
 
-    def _advance_simulation(self, command: Play) -> WatchResponse:
+    def _advance_simulation(self, command: AdvanceTime) -> SimResponse:
         simulation, queue = self.simulation, self._replay_queue
         # In step mode, only actions advance the time, so the next action is always due.
         while queue and (simulation.stepper.active or queue[0][0] <= command.until):
             at, act = queue[0]
-            if not (simulation.stepper.active or simulation.advance(replace(command, until=at))):
-                return self._build_response(behind=True)
+            if not (
+                simulation.stepper.active or simulation.try_advance(replace(command, until=at))
+            ):
+                return self._build_response(lagging=True)
             queue.pop(0)
             try:
-                simulation.act(act)
+                simulation.apply_action(act)
             except FaultRefusedError as error:  # A link can contain any action.
                 behind = bool(queue) or not simulation.stepper.active
-                return self._build_response(behind=behind, refused=str(error), code=error.code)
+                return self._build_response(lagging=behind, error_text=str(error), code=error.code)
             if simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
-                return self._build_response(behind=bool(queue))
-        return self._build_response(behind=not simulation.advance(command))
+                return self._build_response(lagging=bool(queue))
+        return self._build_response(lagging=not simulation.try_advance(command))
 
     def _is_rewinding(self) -> bool:
         if self.simulation.stepper.active:
@@ -476,11 +478,11 @@ class WatchSession:
         is_due = bool(self._replay_queue) and self._replay_queue[0][0] <= self._rewind_target
         return is_due or self.simulation.world.now < self._rewind_target
 
-    def _apply_user_action(self, action: UserAction) -> WatchResponse:
+    def _apply_user_action(self, action: UserAction) -> SimResponse:
         if self._is_rewinding():
-            return self._build_response(refused=STILL_REWINDING, code="rewinding")
+            return self._build_response(error_text=STILL_REWINDING, code="rewinding")
         self._replay_queue, self._rewind_target = [], 0
         try:
-            return self._build_response(message=self.simulation.act(action))
+            return self._build_response(message=self.simulation.apply_action(action))
         except FaultRefusedError as error:
-            return self._build_response(refused=str(error), code=error.code)
+            return self._build_response(error_text=str(error), code=error.code)

@@ -15,14 +15,14 @@ from typing import Final, Literal, Protocol
 
 from msgspec import Struct
 
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, TimeUs
 from cluster.effects import Persist
 from cluster.facts import (
     Fact,
 )
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyClients, KeyLog, KeyOperation
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.simulator import Host, World
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, Versions
@@ -85,18 +85,18 @@ ViolationCode = Literal[
 
 
 class InvariantBrokenError(Exception):
-    """An invariant was violated. `check` is the name of the failed check, which is used to
+    """An invariant was violated. `check_name` is the name of the failed check, which is used to
     recognize the same failure when a run is minimized.
     """
 
     def __init__(
-        self, check: str, message: str, code: ViolationCode = "other", **numbers: int
+        self, check_name: str, message: str, code: ViolationCode = "other", **numbers: int
     ) -> None:
         """Create the error. `numbers` contains the measured and permitted values, if the violation
         has any.
         """
         super().__init__(message)
-        self.check = check
+        self.check = check_name
         self.message = message
         self.code: ViolationCode = code
         self.numbers = numbers
@@ -105,11 +105,11 @@ class InvariantBrokenError(Exception):
 class Injected(Protocol):
     """The interface through which the invariant checks find out which faults were injected."""
 
-    def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
+    def lost_since(self, node: NodeId, since: TimeUs, key: bytes) -> bool:
         """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
         ...
 
-    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
+    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, TimedFault]]:
         """Return the node kills that didn't overlap with any other fault, each with its time."""
         ...
 
@@ -178,10 +178,10 @@ class Invariant:
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         """Check the versions that one node returns for a key after all faults are healed."""
 
-    def check_all(self, final: dict[str, Versions]) -> None:
+    def check_final_state(self, final: dict[str, Versions]) -> None:
         """Check the final versions of all keys after all faults are healed."""
 
-    def counts(self) -> dict[str, int]:
+    def check_counts(self) -> dict[str, int]:
         return {self.name: self.checked}
 
 

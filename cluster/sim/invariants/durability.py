@@ -90,9 +90,11 @@ class UniqueDotInvariant(Invariant):
             if isinstance(write, PutRecord):
                 known = self._siblings_by_dot.setdefault(write.key, {})
                 for sibling in write.record.versions.siblings:
-                    self._check(host, write.key, known, sibling)
+                    self._check_unique(host, write.key, known, sibling)
 
-    def _check(self, host: Host, key: bytes, known: dict[Dot, Sibling], sibling: Sibling) -> None:
+    def _check_unique(
+        self, host: Host, key: bytes, known: dict[Dot, Sibling], sibling: Sibling
+    ) -> None:
         self.checked += 1
         dot = (sibling.actor, sibling.counter)
         before = known.setdefault(dot, sibling)
@@ -125,9 +127,9 @@ class HistoryInvariant(Invariant):
         self.measures: RunMetrics | None = None
         """The result of the check, or None before it has run."""
 
-    def check_all(self, final: dict[str, Versions]) -> None:
+    def check_final_state(self, final: dict[str, Versions]) -> None:
         log = self.log
-        plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
+        plain = tuple(op for op in log.operations.values() if not log.crdt_updates(op.key))
         final_values = {key: live_values(versions) for key, versions in final.items()}
         measures = compute_run_metrics(RunHistory(plain, final=final_values, siblings=True))
         self.measures = measures
@@ -217,7 +219,7 @@ def _superseded_write_numbers(changes: list[KeyOperation]) -> set[int]:
     return superseded
 
 
-def _covers_write(change: KeyOperation, write: KeyOperation) -> bool:
+def _supersedes_write(change: KeyOperation, write: KeyOperation) -> bool:
     """Return whether the context of `change` covers the acknowledged attempt of `write`."""
     return write.acked_context is not None and context_covers(change.context, write.acked_context)
 
@@ -244,8 +246,8 @@ class NoDuplicateWriteInvariant(Invariant):
             lost = self.context.lost_replicas(write)
             holders = set(write.acked_by).intersection(response.replicas).difference(lost)
             has_both = bool(holders) and context_covers(seen, change.acked_context or {})
-            if has_both and write.ended < change.invoked and _covers_write(change, write):
-                self._report(write, change, f"read {op.number}")
+            if has_both and write.ended < change.invoked and _supersedes_write(change, write):
+                self._raise_violation(write, change, f"read {op.number}")
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         for write, change in self._find_superseded_writes(key, versions):
@@ -254,8 +256,8 @@ class NoDuplicateWriteInvariant(Invariant):
             # The receipt of an unacknowledged attempt might have been on a single disk.
             lost_since = self.context.faults.lost_since
             lost_a_disk = any(lost_since(n, write.invoked, key.encode()) for n in self.world.hosts)
-            if _covers_write(change, write) or not lost_a_disk:
-                self._report(write, change, location)
+            if _supersedes_write(change, write) or not lost_a_disk:
+                self._raise_violation(write, change, location)
 
     def _find_superseded_writes(
         self, key: str, versions: Versions
@@ -263,7 +265,7 @@ class NoDuplicateWriteInvariant(Invariant):
         """Return the acknowledged writes in `versions` that an acknowledged change had read, each
         with that change.
         """
-        if not self._applies or self.log.updates(key):
+        if not self._applies or self.log.crdt_updates(key):
             return []
         self.checked += 1
         writes = (self.log.find_write(key, value) for value in live_values(versions))
@@ -275,7 +277,7 @@ class NoDuplicateWriteInvariant(Invariant):
             if change.outcome == "ok" and write.number in change.dependencies
         ]
 
-    def _report(self, write: KeyOperation, change: KeyOperation, location: str) -> None:
+    def _raise_violation(self, write: KeyOperation, change: KeyOperation, location: str) -> None:
         raise InvariantBrokenError(
             self.name,
             f"{location} shows {write.value} in {write.key}, although the acknowledged {change.kind} "

@@ -16,7 +16,7 @@ from cluster.messages import GetRequest, PutRequest
 from cluster.sim.clients.base import SeededNodes
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, live_values
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
-from cluster.sim.options import WorldOptions
+from cluster.sim.options import SimOptions
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
 
@@ -28,7 +28,7 @@ class RegisterClients(KeyClients):
 
     tries_max = 1
 
-    def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
+    def __init__(self, nodes: SeededNodes, options: SimOptions, names: list[str]) -> None:
         super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self._random = nodes.random
         self._options = options
@@ -38,19 +38,21 @@ class RegisterClients(KeyClients):
         for client in range(1, self._options.clients + 1):
             self._schedule_next_operation(client, self._random.stream(f"client/{client}"))
 
-    def _schedule_next_operation(self, client: int, rng: Random) -> None:
+    def _schedule_next_operation(self, client_id: int, rng: Random) -> None:
         think_us = int(rng.expovariate(1) * self._options.think_us)
-        self.nodes.after(think_us, lambda: self._send(client, rng))
+        self.nodes.after(think_us, lambda: self._send_random_request(client_id, rng))
 
-    def _send(self, client: int, rng: Random) -> None:
+    def _send_random_request(self, client_id: int, rng: Random) -> None:
         if self.stopped:
             return
         key, reads = f"r{rng.randrange(self._options.keys)}", rng.random() < READ_SHARE
-        op = self.history.begin_operation(client, "read" if reads else "write", key, self.now)
+        op = self.history.begin_operation(client_id, "read" if reads else "write", key, self.now)
         request: Request = GetRequest(key.encode())
         if not reads:
             request = PutRequest(key.encode(), op.value.encode())
-        self.attempt(op, request, rng, lambda _op: self._schedule_next_operation(client, rng))
+        self.send_with_retries(
+            op, request, rng, lambda _op: self._schedule_next_operation(client_id, rng)
+        )
 
 
 class LinearizabilityInvariant(Invariant):
@@ -61,7 +63,7 @@ class LinearizabilityInvariant(Invariant):
 
     name = "linearizable"
 
-    def check_all(self, final: dict[str, Versions]) -> None:
+    def check_final_state(self, final: dict[str, Versions]) -> None:
         values = {key: live_values(versions) for key, versions in final.items()}
         history = with_final_reads(self.log.operations.values(), values, self.world.now + 1)
         verdict = check_linearizable(history)
@@ -96,12 +98,15 @@ class TermInvariant(Invariant):
                 raise InvariantBrokenError(self.name, message, "term-shared")
         elif type(payload) is MasterChosen and payload.master:
             self.checked += 1
-            own, theirs = self._founders_of(fact.node), self._founders_of(payload.master)
+            own, theirs = (
+                self._configured_voters(fact.node),
+                self._configured_voters(payload.master),
+            )
             if own and theirs and own != theirs:
                 message = f"{fact.node} follows {payload.master}, which has different founders"
                 raise InvariantBrokenError(self.name, message, "founders-differ")
 
-    def _founders_of(self, name: NodeId) -> frozenset[str]:
+    def _configured_voters(self, name: NodeId) -> frozenset[str]:
         node = self.world.host(name).node
         return frozenset(node.config.architecture.founders if node is not None else ())
 

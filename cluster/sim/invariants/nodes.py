@@ -8,7 +8,7 @@ from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.analysis.incidents.model import Incident
 from cluster.analysis.node_clocks import to_local_time
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.facts import (
     Fact,
     MemberChanged,
@@ -42,23 +42,23 @@ class QueueLimitInvariant(Invariant):
         self.checked += 1
         data = self.world.config.data
         operations = len(node.coordinator.operations.open)
-        _check_range(host, "open operations", operations, data.operations_max)
+        _check_limit(host, "open operations", operations, data.operations_max)
         # A delivered batch frees capacity, but it returns if the disk rejects its deletion.
         hints_max = data.hints_max + data.hint_batch
         for depth in node.hints.counts_by_target():
-            _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
+            _check_limit(host, f"hints for {depth.target}", depth.count, hints_max)
         members = len(node.members.claims)
         room_timers = sum(len(process.timers) for process in node.rooms.running_processes.values())
         timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + room_timers
-        _check_range(host, "timers", len(host.timers), timers_max)
+        _check_limit(host, "timers", len(host.timers), timers_max)
         rooms = self.world.config.rooms
-        _check_range(host, "rooms", len(node.rooms.running_processes), rooms.rooms_max)
-        _check_range(host, "rumours", len(node.members.rumours), members)
+        _check_limit(host, "rooms", len(node.rooms.running_processes), rooms.rooms_max)
+        _check_limit(host, "rumours", len(node.members.rumours), members)
         ring = node.placement.ring
-        _check_range(host, "partition transfers", len(node.transfers.receiving), ring.partitions)
+        _check_limit(host, "partition transfers", len(node.transfers.receiving), ring.partitions)
 
 
-def _check_range(host: Host, queue_name: str, count: int, limit: int) -> None:
+def _check_limit(host: Host, queue_name: str, count: int, limit: int) -> None:
     if count > limit:
         raise InvariantBrokenError(
             "bounds",
@@ -114,7 +114,7 @@ class FactConsistencyInvariant(Invariant):
             return
         match payload:
             case NodeStarted():
-                self._check_start(fact)
+                self._check_boot_epoch(fact)
             case MemberChanged():
                 self._check_member_change(fact, payload)
             case PulseReported() | SuspicionRefuted():
@@ -135,7 +135,7 @@ class FactConsistencyInvariant(Invariant):
                 "fact-gap",
             )
 
-    def _check_start(self, fact: Fact) -> None:
+    def _check_boot_epoch(self, fact: Fact) -> None:
         before = self._epochs.get(fact.node, 0)
         self._epochs[fact.node] = fact.epoch
         self._seqs[fact.node, fact.epoch] = fact.seq
@@ -168,14 +168,14 @@ class FactConsistencyInvariant(Invariant):
             )
         key = (fact.node, fact.epoch, claim.name)
         before = self._beliefs.get(key)
-        if before is not None and claim.order < before:
+        if before is not None and claim.precedence_key < before:
             raise InvariantBrokenError(
                 "membership",
                 f"{fact.node}'s view of {claim.name} moved backwards from {before} to "
-                f"{claim.order} (epoch, incarnation, state)",
+                f"{claim.precedence_key} (epoch, incarnation, state)",
                 "belief-went-back",
             )
-        self._beliefs[key] = claim.order
+        self._beliefs[key] = claim.precedence_key
         own = self.own_incarnation(claim.name, claim.epoch)
         if own is not None and claim.incarnation > own:
             raise InvariantBrokenError(
@@ -247,17 +247,17 @@ class IncidentInvariant(Invariant):
                 if bool(kill.amount) == silent:
                     self.check_detection(kill.subject, at, within)
 
-    def counts(self) -> dict[str, int]:
+    def check_counts(self) -> dict[str, int]:
         return {"crashes": self.checked, "incidents": len(self.incident_log.incidents)}
 
-    def check_detection(self, subject: str, killed_at: int, within_us: int) -> None:
-        """Check that every live node marked `subject` as dead within `within_us` of its crash."""
+    def check_detection(self, node: str, killed_at: TimeUs, within_us: int) -> None:
+        """Check that every live node marked `node` as dead within `within_us` of its crash."""
         incidents = [
-            i for i in self.incident_log.incidents if i.subject == subject and i.began == killed_at
+            i for i in self.incident_log.incidents if i.subject == node and i.began == killed_at
         ]
         if not incidents:
             raise InvariantBrokenError(
-                "detection", f"no incident was recorded for the crash of {subject}", "no-incident"
+                "detection", f"no incident was recorded for the crash of {node}", "no-incident"
             )
         self.checked += 1
         dead = incidents[-1].stage("dead")
@@ -265,7 +265,7 @@ class IncidentInvariant(Invariant):
         if elapsed_us > within_us:
             raise InvariantBrokenError(
                 "detection",
-                f"the live nodes took more than {within_us / SECOND:g} s to mark {subject} "
+                f"the live nodes took more than {within_us / SECOND:g} s to mark {node} "
                 "as dead after it crashed",
                 "detection-late",
             )

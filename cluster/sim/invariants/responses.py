@@ -68,7 +68,7 @@ class ResponseInvariant(Invariant):
         """Check that the values returned for a key are valid. Counters and sets are skipped,
         because `CrdtValueInvariant` checks them.
         """
-        if self.log.updates(key):
+        if self.log.crdt_updates(key):
             return
         self.checked += 1
         for sibling in versions.siblings:
@@ -86,9 +86,9 @@ class ResponseInvariant(Invariant):
             if op.outcome == "failed":
                 self._report_rejected_write(op)
             if len(versions.siblings) > 1:
-                self._check_concurrent(key, sibling, op, versions, location)
+                self._check_siblings_concurrent(key, sibling, op, versions, location)
 
-    def check_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
+    def check_final_state(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
         """Check that no client read a value from a rejected write. This runs at the end, because a
         write can be rejected after the read.
         """
@@ -105,7 +105,7 @@ class ResponseInvariant(Invariant):
             "rejected-write-visible",
         )
 
-    def _check_concurrent(
+    def _check_siblings_concurrent(
         self, key: str, sibling: Sibling, op: KeyOperation, versions: Versions, location: str
     ) -> None:
         for other in versions.siblings:

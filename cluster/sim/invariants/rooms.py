@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.analysis.history import OperationLog
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, TimeUs
 from cluster.effects import ClusterRooms, Response
 from cluster.facts import Fact, NameClaimed, NameWon, RoomStarted, SupervisorEscalated
 from cluster.inputs import RoomsQuery
@@ -23,7 +23,7 @@ from cluster.rooms.process import RoomProcess
 from cluster.rooms.quiz import CLOSE
 from cluster.sim.clients.rooms import RoomClients, RoomOperation
 from cluster.sim.invariants.base import InvariantBrokenError, SimConfig
-from cluster.sim.options import SimulatedRoom, WorldOptions
+from cluster.sim.options import SimOptions, SimulatedRoom
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN, Token
@@ -44,7 +44,7 @@ class PreRequestSnapshot(Struct, frozen=True):
     highest_token: Token
 
 
-class TokenInvariant:
+class FencingTokenInvariant:
     """Checks that fencing tokens are unique and never go backwards.
 
     - A token contains the name and the boot epoch of the node that announces it.
@@ -81,16 +81,16 @@ class TokenInvariant:
             return
         match fact.payload:
             case RoomStarted(room, _, token):
-                self._check_announcement(fact, "started", room, token)
+                self._check_new_token(fact, "started", room, token)
                 self.given_up.pop(room, None)
                 self.check_unique_tokens(room)
                 if self._failure_free:
                     self._check_single_instance(fact, room)
             case NameWon(room, token):
-                self._check_announcement(fact, "won", room, token)
+                self._check_new_token(fact, "won", room, token)
                 self.check_unique_tokens(room)
             case NameClaimed(room, token, over):
-                self._check_announcement(fact, "claimed", room, token)
+                self._check_new_token(fact, "claimed", room, token)
                 self.processes[room] = self.processes.get(room, 0) + 1
                 if over >= token:
                     raise InvariantBrokenError(
@@ -103,7 +103,7 @@ class TokenInvariant:
             case _:
                 pass
 
-    def _check_announcement(self, fact: Fact, event: str, room: str, token: Token) -> None:
+    def _check_new_token(self, fact: Fact, event: str, room: str, token: Token) -> None:
         self.checked += 1
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
@@ -200,7 +200,11 @@ class RoomPlacementInvariant:
     """
 
     def __init__(
-        self, world: World, clients: RoomClients, tokens: TokenInvariant, converge_within_us: int
+        self,
+        world: World,
+        clients: RoomClients,
+        tokens: FencingTokenInvariant,
+        converge_within_us: int,
     ) -> None:
         self._world = world
         self._clients = clients
@@ -211,9 +215,9 @@ class RoomPlacementInvariant:
 
     # --- checks during the workload -------------------------------------------------------------
 
-    def check_periodically(self, *, stable: bool) -> None:
-        """Run the periodic check. `stable` means that no fault is active and all nodes agree."""
-        if not stable:
+    def check_periodically(self, *, cluster_stable: bool) -> None:
+        """Run the periodic check. `cluster_stable` means that no fault is active and all nodes agree."""
+        if not cluster_stable:
             self._stable_since = -1
         elif self._stable_since < 0:
             self._stable_since = self._world.now
@@ -240,7 +244,9 @@ class RoomPlacementInvariant:
             if host.node is None:
                 continue
             rooms = host.node.rooms
-            loads = [(name, process.load) for name, process in rooms.running_processes.items()]
+            loads = [
+                (name, process.backlog_size) for name, process in rooms.running_processes.items()
+            ]
             loads += [(name, len(claim.queue)) for name, claim in rooms.claims.open.items()]
             self.checked += len(loads)
             for name, load in loads:
@@ -263,7 +269,7 @@ class RoomPlacementInvariant:
             if not rooms[room].closes and room not in self._tokens.given_up
         ]
 
-    def are_rooms_in_place(self, nodes: list[Node]) -> bool:
+    def rooms_run_on_assigned_nodes(self, nodes: list[Node]) -> bool:
         """Return whether all open rooms are running in the right place. Each room must have exactly
         one process, which serves requests on the node to which the room is assigned.
         """
@@ -281,12 +287,12 @@ class RoomPlacementInvariant:
                 for node, process in processes
             ]
             if any(room in node.rooms.claims.open for node in nodes):
-                return f"{room} is not settled: {_describe_claims(nodes, room)}"
+                return f"{room} is not settled: {_describe_ownership(nodes, room)}"
             if len(processes) > 1:
                 return f"{room} has {len(processes)} processes: {', '.join(where)}"
             if not processes:
                 if room in open_rooms:
-                    return f"{room} is not running on any node; {_describe_claims(nodes, room)}"
+                    return f"{room} is not running on any node; {_describe_ownership(nodes, room)}"
                 continue
             ((host_name, process),) = processes
             if process.status != "serving":
@@ -318,13 +324,15 @@ class RoomPlacementInvariant:
                 )
             self._world.run(self._world.now + ROOM_LIST_RETRY_US)
 
-    def _describe_room_list_diff(self, nodes: list[Node], end: int) -> str:
+    def _describe_room_list_diff(self, nodes: list[Node], deadline: TimeUs) -> str:
         """Describe a difference between the nodes' room lists, or return "" if they agree."""
         names: list[str] = [node.name for node in nodes]
         responses: dict[str, Response | None] = {}
         for name in names:
             self._world.ask(name, RoomsQuery(), partial(responses.__setitem__, name))
-        self._world.until(lambda: len(responses) == len(names), max(0, end - self._world.now))
+        self._world.run_until(
+            lambda: len(responses) == len(names), max(0, deadline - self._world.now)
+        )
         rooms_by_node: dict[str, list[tuple[str, str]]] = {}
         for name in names:
             room_list = responses.get(name)
@@ -346,7 +354,7 @@ class RoomPlacementInvariant:
         return ""
 
 
-def _describe_claims(nodes: list[Node], room: str) -> str:
+def _describe_ownership(nodes: list[Node], room: str) -> str:
     claims = [
         f"{node.name} is {node.rooms.claims.open[room].step}"
         for node in nodes
@@ -388,9 +396,9 @@ class ScoreInvariant:
     check runs once after healing, and queries the rooms through the nodes in turn.
     """
 
-    def __init__(self, log: OperationLog[RoomOperation], processes: dict[str, int]) -> None:
+    def __init__(self, log: OperationLog[RoomOperation], start_counts: dict[str, int]) -> None:
         self._log = log
-        self._processes = processes
+        self._processes = start_counts
         """How many tokens each room has had."""
         self.checked = 0
 
@@ -458,7 +466,7 @@ class ScoreInvariant:
             )
 
 
-def scores_request() -> bytes:
+def encode_scores_request() -> bytes:
     """Return the room message that requests a `QuizState`."""
     return json.dumps({"scores": {}}).encode()
 
@@ -469,12 +477,12 @@ class RoomsUnderTest:
     """
 
     def __init__(
-        self, world: World, options: WorldOptions, nodes: list[str], bounds: SimConfig
+        self, world: World, options: SimOptions, nodes: list[str], bounds: SimConfig
     ) -> None:
         self._world = world
         self._bounds = bounds
         self.any = bool(options.rooms.count)
-        self.tokens = TokenInvariant(world, failure_free=options.failure_free)
+        self.tokens = FencingTokenInvariant(world, failure_free=options.failure_free)
         self.clients = RoomClients(world, options.rooms, nodes, self.tokens)
         rooms = self.clients.rooms.values()
         self.tokens.closing = frozenset(room.name for room in rooms if room.closes)
@@ -496,10 +504,10 @@ class RoomsUnderTest:
         """
         return self.names.describe_problem(nodes)
 
-    def check_periodically(self, *, stable: bool) -> None:
+    def check_periodically(self, *, cluster_stable: bool) -> None:
         if self.any:
             self.tokens.check_periodically()
-            self.names.check_periodically(stable=stable)
+            self.names.check_periodically(cluster_stable=cluster_stable)
 
     def verify(self, nodes: list[Node]) -> None:
         """Run the final checks on the rooms: all nodes must list the same rooms, and the scores
@@ -518,8 +526,8 @@ class RoomsUnderTest:
         none.
         """
         responses: list[Response | None] = []
-        self._world.ask(node, RoomRequest(room, "call", scores_request()), responses.append)
-        self._world.until(lambda: bool(responses), self._bounds.answered_within_us)
+        self._world.ask(node, RoomRequest(room, "call", encode_scores_request()), responses.append)
+        self._world.run_until(lambda: bool(responses), self._bounds.answered_within_us)
         if not responses or not isinstance(responses[0], RoomResponse):
             raise InvariantBrokenError(
                 "names",
@@ -528,7 +536,7 @@ class RoomsUnderTest:
             )
         return responses[0].reply
 
-    def check_counts(self) -> dict[str, int]:
+    def checks_per_invariant(self) -> dict[str, int]:
         """Return the number of checks per invariant, or an empty dictionary if there are no rooms."""
         if not self.any:
             return {}

@@ -12,7 +12,7 @@ from cluster.sim.invariants.base import (
     InvariantContext,
     context_covers,
 )
-from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown
+from cluster.values.crdt import TYPE_OF, CounterAdd, CrdtJsonValue, SetAdd
 from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions
 
@@ -50,7 +50,7 @@ class CrdtValueInvariant(Invariant):
         """Check that the value read from a counter or a set is consistent with the updates that
         clients sent.
         """
-        changes = self.log.updates(op.key)
+        changes = self.log.crdt_updates(op.key)
         if not changes:
             return
         self.checked += 1
@@ -68,7 +68,7 @@ class CrdtValueInvariant(Invariant):
     # --- final checks --------------------------------------------------------------------------
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
-        changes = self.log.updates(key)
+        changes = self.log.crdt_updates(key)
         if not changes:
             return
         self.checked += 1
@@ -97,22 +97,22 @@ class CrdtValueInvariant(Invariant):
         self,
         key: str,
         total: int,
-        unknown: list[KeyOperation],
-        certain: list[KeyOperation],
+        maybe_applied: list[KeyOperation],
+        applied: list[KeyOperation],
         location: str,
     ) -> None:
         """Check that a counter's total is within the possible range. The total must include all
-        increments in `certain`, and may include any of those in `unknown`.
+        increments in `applied`, and may include any of those in `maybe_applied`.
         """
-        known = sum(op.amount for op in certain)
-        low = known + sum(min(op.amount, 0) for op in unknown)
-        high = known + sum(max(op.amount, 0) for op in unknown)
+        known = sum(op.amount for op in applied)
+        low = known + sum(min(op.amount, 0) for op in maybe_applied)
+        high = known + sum(max(op.amount, 0) for op in maybe_applied)
         if not low <= total <= high:
             raise InvariantBrokenError(
                 "exact",
                 f"{location} shows {total} in the counter {key}, but it must be from {low} to "
-                f"{high}: {len(certain)} acknowledged increments total {known}, and "
-                f"{len(unknown)} more have an unknown outcome",
+                f"{high}: {len(applied)} acknowledged increments total {known}, and "
+                f"{len(maybe_applied)} more have an unknown outcome",
                 "counter-out-of-range",
                 low=low,
                 high=high,
@@ -124,8 +124,8 @@ class CrdtValueInvariant(Invariant):
         """Check that a set contains only elements that a client added. An addition with an unknown
         outcome counts too.
         """
-        changes = self.log.updates(key)
-        adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.elements}
+        changes = self.log.crdt_updates(key)
+        adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.set_elements}
         for element in sorted(present):
             op = adder_by_element.get(element)
             if op is None:
@@ -150,24 +150,24 @@ class CrdtValueInvariant(Invariant):
         self,
         present: frozenset[str],
         changes: list[KeyOperation],
-        certain_numbers: set[int],
+        applied_op_ids: set[int],
         location: str,
     ) -> None:
         removals: dict[str, list[KeyOperation]] = {}
         for op in changes:
             if op.kind == "remove" and op.may_have_applied:
-                removals.setdefault(op.elements[0], []).append(op)
+                removals.setdefault(op.set_elements[0], []).append(op)
         for op in changes:
             if op.kind != "add":
                 continue
-            for element in op.elements:
+            for element in op.set_elements:
                 if element in present:
-                    certain = [r for r in removals.get(element, []) if r.number in certain_numbers]
+                    certain = [r for r in removals.get(element, []) if r.number in applied_op_ids]
                     self._check_not_resurrected(op, element, certain, location)
-                elif op.number in certain_numbers and not any(
+                elif op.number in applied_op_ids and not any(
                     # An acknowledgement describes only one attempt of a repeated request.
                     max(op.unrejected_tries, removal.unrejected_tries) > 1
-                    or self._may_have_seen(removal, op)
+                    or self._may_cancel_addition(removal, op)
                     for removal in removals.get(element, [])
                 ):
                     raise InvariantBrokenError(
@@ -180,7 +180,7 @@ class CrdtValueInvariant(Invariant):
         self, op: KeyOperation, element: str, acked_removals: list[KeyOperation], location: str
     ) -> None:
         for removal in acked_removals:
-            if op.acked_context is not None and self._may_have_seen(removal, op):
+            if op.acked_context is not None and self._may_cancel_addition(removal, op):
                 raise InvariantBrokenError(
                     "exact",
                     f"{element} reappeared in the set {op.key} at {location}, although the "
@@ -188,11 +188,11 @@ class CrdtValueInvariant(Invariant):
                     "element-resurrected",
                 )
 
-    def _may_have_seen(self, removal: KeyOperation, added: KeyOperation) -> bool:
+    def _may_cancel_addition(self, removal: KeyOperation, addition: KeyOperation) -> bool:
         """Return whether a request to remove a set element might have seen the request that added
         it. If either request was not acknowledged, the answer is always True.
         """
-        after, before = removal.acked_context, added.acked_context
+        after, before = removal.acked_context, addition.acked_context
         return after is None or before is None or context_covers(after, before)
 
 
@@ -207,7 +207,9 @@ def _set_elements(key: str, versions: Versions, location: str) -> frozenset[str]
     return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
 
 
-def _crdt_value(key: str, versions: Versions, expected_type: str, location: str) -> Shown | None:
+def _crdt_value(
+    key: str, versions: Versions, expected_type: str, location: str
+) -> CrdtJsonValue | None:
     decoded = type_and_value(versions)
     if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None

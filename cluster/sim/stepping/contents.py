@@ -21,19 +21,19 @@ _KINDS: Final[dict[type, MessageKind]] = {
 }  # fmt: skip
 
 
-def kind_of(body: object) -> MessageKind:
+def message_kind(body: object) -> MessageKind:
     """Return the kind of a message between nodes."""
     if isinstance(body, m.ReplicaWrite):  # A repair has the number 0, and a hint a negative one.
         return "write" if body.number > 0 else "hint" if body.number else "repair"
     return _KINDS.get(type(body), "other")
 
 
-def key_of(body: object) -> bytes:
+def message_key(body: object) -> bytes:
     """Return the key that a message names, or no bytes. A response doesn't name its key."""
     return getattr(getattr(body, "request", body), "key", b"")
 
 
-def values_of(versions: Versions) -> tuple[str, ...]:
+def display_values(versions: Versions) -> tuple[str, ...]:
     """Return the values of a key for display, one for each sibling."""
     if (typed := type_and_value(versions)) is not None:
         return (format_key(json.dumps(typed[1], ensure_ascii=False).encode()),)
@@ -41,17 +41,17 @@ def values_of(versions: Versions) -> tuple[str, ...]:
 
 
 def format_values(versions: Versions) -> str:
-    return " | ".join(values_of(versions)) or "no value"
+    return " | ".join(display_values(versions)) or "no value"
 
 
-def format_version(versions: Versions) -> str:
+def format_version_vector(versions: Versions) -> str:
     entries = (f"{node_of_actor(actor)}:{count}" for actor, count in versions.context.items())
     return " ".join(sorted(entries)) or "none"
 
 
 def format_state(state: MemberState) -> str:
     """Return a member's state as an adjective."""
-    return "departed" if state is MemberState.LEFT else state.word
+    return "departed" if state is MemberState.LEFT else state.label
 
 
 def join_words(items: list[str]) -> str:
@@ -60,11 +60,11 @@ def join_words(items: list[str]) -> str:
     return last.join(filter(None, (", ".join(items[:-1]), *items[-1:])))
 
 
-def summarize(body: object) -> str:
+def summarize_message(body: object) -> str:
     """Return the main content of a message, request or response in a few words."""
     match body:
         case m.Forward(_, inner) | m.Relay(_, inner) | m.Forwarded(_, inner) | m.Relayed(_, inner):
-            return summarize(inner)
+            return summarize_message(inner)
         case m.PutRequest(key, value):
             return f"put {format_key(key)} = {format_key(value)}"
         case m.GetRequest(key):
@@ -76,7 +76,7 @@ def summarize(body: object) -> str:
         case m.ReplicaRead():
             return format_key(body.key)
         case m.ReplicaValue() | m.ReadResponse():
-            is_empty = isinstance(body, m.ReplicaValue) and not values_of(body.versions)
+            is_empty = isinstance(body, m.ReplicaValue) and not display_values(body.versions)
             return "(none)" if is_empty else format_values(body.versions)
         case m.WriteResponse():
             return "ok" if body.outcome == "ok" else "outcome unknown"
@@ -90,14 +90,14 @@ def summarize(body: object) -> str:
             return ""
 
 
-def describe(body: object) -> tuple[tuple[str, str], ...]:
+def message_fields(body: object) -> tuple[tuple[str, str], ...]:
     """Return the fields of a message that matter to a reader, as (name, value)."""
     body = getattr(body, "request", getattr(body, "response", body))
     versions, outcome = getattr(body, "versions", None), getattr(body, "outcome", "")
     fields = {
-        "key": format_key(key_of(body)),
+        "key": format_key(message_key(body)),
         "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
-        "version": format_version(versions) if versions else "",
+        "version": format_version_vector(versions) if versions else "",
         "hint for": getattr(body, "hint_for", ""),
         "term": str(getattr(body, "term", "")),
         "round": str(getattr(body, "round", "")),
@@ -107,5 +107,5 @@ def describe(body: object) -> tuple[tuple[str, str], ...]:
         "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
     }
     if isinstance(body, m.PutRequest):
-        fields["replaces"] = format_version(Versions(body.context, ()))
+        fields["replaces"] = format_version_vector(Versions(body.context, ()))
     return tuple((name, value) for name, value in fields.items() if value)

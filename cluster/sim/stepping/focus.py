@@ -12,13 +12,13 @@ from cluster.node import Node
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Host, World
 from cluster.sim.stepping.contents import (
+    display_values,
     format_state,
     format_values,
     join_words,
-    summarize,
-    values_of,
+    summarize_message,
 )
-from cluster.sim.stepping.gate import Flight, MessageGate
+from cluster.sim.stepping.gate import MessageGate, SentMessage
 from cluster.store.operations import Operation
 from cluster.store.ring import Ring, partition_of
 from cluster.values.members import SUSPECT, NodeId
@@ -35,7 +35,7 @@ _Deadline = tuple[Host, int, str, str]
 """A timer's node, its time on that node's clock, its name, and what the node does when it fires."""
 
 
-class Call(Struct, eq=False):
+class UserRequest(Struct, eq=False):
     """A read or a write of the user."""
 
     label: str
@@ -49,14 +49,14 @@ class Call(Struct, eq=False):
     """The node that the client talks to."""
     prepares: bool = False
     """Whether a write still waits for the read that fetches its causal context."""
-    request: Flight | None = None
-    flights: list[Flight] = []
+    request: SentMessage | None = None
+    flights: list[SentMessage] = []
     """The followed messages that were sent while this was the latest operation."""
 
     def finish(self, response: object, *, write_sent: bool) -> None:
         """Record the result. Without a response, a write that was sent might have been applied."""
         if isinstance(response, ReadResponse):
-            self.result = f"returned {summarize(response)}"
+            self.result = f"returned {summarize_message(response)}"
         elif isinstance(response, WriteResponse) and response.outcome == "ok":
             self.result = "succeeded"
         elif response is None and not write_sent:
@@ -64,7 +64,7 @@ class Call(Struct, eq=False):
         elif response is None or isinstance(response, WriteResponse):
             self.result = "ended with an unknown outcome"
         else:
-            self.result = summarize(response)
+            self.result = summarize_message(response)
 
 
 class Probe(Struct, eq=False):
@@ -73,26 +73,26 @@ class Probe(Struct, eq=False):
     sender: str
     target: str
     started: bool = False
-    flights: list[Flight] = []
+    flights: list[SentMessage] = []
 
     @property
     def label(self) -> str:
         return f"the probe of {self.target} by {self.sender}"
 
 
-class Focus:
+class RequestTracker:
     """Decides which messages and timers belong to the user's operations."""
 
     def __init__(self, world: World, gate: MessageGate) -> None:
         self._world, self._gate = world, gate
-        self.calls: list[Call] = []
-        self.latest: Call | Probe | None = None
+        self.calls: list[UserRequest] = []
+        self.latest: UserRequest | Probe | None = None
         self._pings: list[tuple[str, Ping]] = []
         """The followed pings, each with its sender."""
         self._last_ring: Ring | None = None
 
     @property
-    def keys(self) -> list[bytes]:
+    def tracked_keys(self) -> list[bytes]:
         return list(dict.fromkeys(call.key for call in self.calls))
 
     def forget_finished(self) -> None:
@@ -101,7 +101,7 @@ class Focus:
         self.calls = [call for call in self.calls if not call.result or call.key in in_flight]
         self.latest, self._pings = self.calls[-1] if self.calls else None, []
 
-    def classify(self, flight: Flight) -> None:
+    def mark_if_tracked(self, flight: SentMessage) -> None:
         """Mark a new message as followed if it belongs to an operation. The gate has already marked
         the responses to followed messages. The read that precedes a put isn't followed.
         """
@@ -117,39 +117,39 @@ class Focus:
             probes = ((sender, ping.number) for sender, ping in self._pings)
             flight.followed = (flight.sender, getattr(body, "number", 0)) in probes
         elif flight.kind == "heartbeat":
-            self._classify_heartbeat(flight)
+            self._mark_heartbeat_if_tracked(flight)
         elif flight.kind == "read" or isinstance(getattr(body, "request", None), GetRequest):
-            flight.followed = self._is_reading(flight.key)
+            flight.followed = self._has_open_read(flight.key)
         elif flight.kind in ("request", "forward", "write", "repair", "hint"):
-            flight.followed = flight.key in self.keys
+            flight.followed = flight.key in self.tracked_keys
         if flight.followed and self.latest is not None:
             self.latest.flights.append(flight)
 
-    def _classify_heartbeat(self, flight: Flight) -> None:
+    def _mark_heartbeat_if_tracked(self, flight: SentMessage) -> None:
         """Follow the heartbeats with which a majority's master confirms a read."""
         if self._world.config.architecture.kind != "majority":
             return
-        for host, op in self._operations():
+        for host, op in self._open_operations():
             if host.name == flight.sender and isinstance(op.request, GetRequest):
-                ahead = self._gate.blocker(flight)
+                ahead = self._gate.blocking_message(flight)
                 flight.key = op.request.key
                 repeats = ahead is not None and ahead.followed and ahead.kind == "heartbeat"
-                flight.followed |= self._is_reading(flight.key) and not repeats
+                flight.followed |= self._has_open_read(flight.key) and not repeats
 
-    def _is_reading(self, key: bytes) -> bool:
+    def _has_open_read(self, key: bytes) -> bool:
         return any(call.reads and call.key == key and not call.result for call in self.calls)
 
-    def _operations(self) -> Iterator[tuple[Host, Operation]]:
+    def _open_operations(self) -> Iterator[tuple[Host, Operation]]:
         """Yield the open operations on the followed keys, on all nodes."""
-        keys = self.keys
+        keys = self.tracked_keys
         for host in self._world.hosts.values():
             if host.node is not None:
                 operations = host.node.coordinator.operations.open.values()
                 yield from ((host, op) for op in operations if op.request.key in keys)
 
-    def is_queued(self) -> bool:
+    def is_queued_at_master(self) -> bool:
         """Return whether an operation waits behind other requests in a running master's queue."""
-        operations = list(self._operations())
+        operations = list(self._open_operations())
         return not any(op.suboperation for _, op in operations) and any(
             host.running and host.node is not None and host.node.policy.queued()
             for host, _ in operations
@@ -157,11 +157,11 @@ class Focus:
 
     # --- timers and progress ---------------------------------------------------------------------
 
-    def timers(self) -> list[StepTimer]:
+    def pending_timers(self) -> list[StepTimer]:
         """Return the timeouts that the operations and the held messages depend on, soonest first."""
         now = self._world.now
         due = [
-            (call.deadline, CLIENT, f"client's {_noun(call.reads)} timeout", _CLIENT_EFFECTS[call.reads])
+            (call.deadline, CLIENT, f"client's {_operation_name(call.reads)} timeout", _CLIENT_EFFECTS[call.reads])
             for call in self.calls
             if not call.result
         ]  # fmt: skip
@@ -169,10 +169,10 @@ class Focus:
             if host.running:
                 node = host.name
                 due.append(
-                    (host.clock.world(at, now), node, f"{name} on {node}", f"{node} {action}")
+                    (host.clock.to_sim_us(at, now), node, f"{name} on {node}", f"{node} {action}")
                 )
-        for f in self._gate.waiting():
-            if f.fate == "held" and f.shares_connection and self._gate.blocker(f) is None:
+        for f in self._gate.waiting_messages():
+            if f.fate == "held" and f.uses_peer_tcp and self._gate.blocking_message(f) is None:
                 link, at = f"{f.sender}-{f.receiver}", f.arrived_at + RESPONSE_TIMEOUT_US
                 effect = f"the {link} connection closes, and all messages on it are lost"
                 due.append((at, f.sender, f"TCP timeout on {link}", effect))
@@ -183,7 +183,7 @@ class Focus:
         ]
 
     def _operation_deadlines(self) -> Iterator[_Deadline]:
-        for host, op in self._operations():
+        for host, op in self._open_operations():
             assert host.node is not None
             config, reads = host.node.config.data, isinstance(op.request, GetRequest)
             silent = join_words([n for n in op.pending if n != host.name and n not in op.replaced])
@@ -197,7 +197,7 @@ class Focus:
             if not op.answered and not op.suboperation:
                 at = op.started + config.operation_timeout_us
                 action = f"stops waiting, and {'ends the read' if reads else 'reports an unknown outcome'}"
-                yield host, at, f"{_noun(reads)} timeout", action
+                yield host, at, f"{_operation_name(reads)} timeout", action
 
     def _probe_deadlines(self) -> Iterator[_Deadline]:
         for sender, ping in self._pings:
@@ -206,11 +206,11 @@ class Focus:
                 if at := host.timers.get((timer, str(ping.number))):
                     yield host, at, name, action.format(target=ping.target)
 
-    def progress(self) -> str:
+    def describe_progress(self) -> str:
         """Return the state of the latest operation, as the rest of a sentence."""
         latest = self.latest
         if isinstance(latest, Probe):
-            return self._probe_progress(latest)
+            return self._describe_probe_progress(latest)
         if latest is None or latest.result:
             return latest.result if latest else ""
         if (host := self._world.hosts.get(NodeId(latest.node))) is not None and host.paused:
@@ -221,9 +221,9 @@ class Focus:
             return f"waits for its request to reach {latest.node}"
         if request is not None and request.reply is not None:
             return "waits for its reply to reach the client"
-        return self._cluster_progress(latest)
+        return self._describe_request_progress(latest)
 
-    def _probe_progress(self, probe: Probe) -> str:
+    def _describe_probe_progress(self, probe: Probe) -> str:
         if any(host.name == probe.sender for host, *_ in self._probe_deadlines()):
             return "waits for an ack"
         node = self._world.host(probe.sender).node
@@ -234,14 +234,14 @@ class Focus:
             return f"has ended, and {view}"
         return f"was not sent, because {view}" if state > SUSPECT else "was not sent"
 
-    def _cluster_progress(self, latest: Call) -> str:
+    def _describe_request_progress(self, latest: UserRequest) -> str:
         """Return what the nodes that work on a read or a write are waiting for."""
         progress = "waits for its result"
-        for host, op in self._operations():
+        for host, op in self._open_operations():
             missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:
                 continue
-            if self._searches(op):
+            if self._reads_past_quorum(op):
                 return "has found no value, and waits for the other nodes"
             if missing > 0:
                 return (
@@ -253,11 +253,11 @@ class Focus:
                 progress = f"waits for a response from {nodes}"
         return progress
 
-    def searching_nodes(self) -> set[str]:
+    def nodes_reading_past_quorum(self) -> set[str]:
         """Return the nodes whose read asks more than R nodes, because it has found no value."""
-        return {host.name for host, op in self._operations() if self._searches(op)}
+        return {host.name for host, op in self._open_operations() if self._reads_past_quorum(op)}
 
-    def _searches(self, op: Operation) -> bool:
+    def _reads_past_quorum(self, op: Operation) -> bool:
         asks_all = op.values and op.pending and not op.candidates and not op.answered
         exceeds_quorum = len(op.values) + len(op.pending) > op.w
         reads = isinstance(op.request, GetRequest)
@@ -265,7 +265,7 @@ class Focus:
 
     # --- roles and replicas ----------------------------------------------------------------------
 
-    def roles(self) -> dict[str, str]:
+    def roles_by_node(self) -> dict[str, str]:
         """Return the part that each node plays in the latest operation."""
         latest, architecture = self.latest, self._world.config.architecture.kind
         if latest is None:
@@ -280,22 +280,22 @@ class Focus:
             return (
                 {latest.node: "entry point"} | roles | {name: "master" for name in masters if name}
             )
-        sent = [f for f in latest.flights if f.kind == _noun(latest.reads)]
+        sent = [f for f in latest.flights if f.kind == _operation_name(latest.reads)]
         roles = {flight.receiver: "fallback" for flight in sent} | roles
         roles[latest.node] = (
             "coordinator" if latest.reads or latest.node in owners else "entry point"
         )
         return roles | {flight.sender: "coordinator" for flight in sent}
 
-    def forecast(self, key: bytes) -> str:
+    def describe_expected_read(self, key: bytes) -> str:
         """Return a sentence about a read of a key at this moment. It prefers a stale replica."""
-        architecture, stored = self._world.config.architecture.kind, self.stored(key)
+        architecture, stored = self._world.config.architecture.kind, self.versions_by_node(key)
         partition = partition_of(key, self._world.config.ring.partitions)
         nodes = [node for node in self._nodes() if self._world.host(node.name).running]
         nodes.sort(key=lambda node: self._is_newest(stored.get(node.name, EMPTY), stored))
         for node in nodes:
             name, versions = node.name, stored.get(node.name, EMPTY)
-            result = f'"{format_values(versions)}"' if values_of(versions) else "no value"
+            result = f'"{format_values(versions)}"' if display_values(versions) else "no value"
             if node.policy.rule().leads and architecture in ("primary", "majority"):
                 source = "a worker" if architecture == "primary" else "a majority"
                 return f"The master {name} answers a read only after {source} has responded."
@@ -328,22 +328,22 @@ class Focus:
         partition, ring = partition_of(key, self._world.config.ring.partitions), self._ring()
         return ring.owners[partition] if ring is not None else ()
 
-    def stored(self, key: bytes) -> dict[str, Versions]:
+    def versions_by_node(self, key: bytes) -> dict[str, Versions]:
         """Return the versions of a key on each disk that has the key."""
         partition = partition_of(key, self._world.config.ring.partitions)
         records = ((n, host.disk.record(partition, key)) for n, host in self._world.hosts.items())
         return {name: record.versions for name, record in records if record is not None}
 
-    def replicas(self, key: bytes, followed: list[Flight]) -> Iterator[StepReplica]:
+    def replica_states(self, key: bytes, messages: list[SentMessage]) -> Iterator[StepReplica]:
         """Yield the owners of a key, and the other nodes that store it."""
-        world, stored, owners = self._world, self.stored(key), self._owners(key)
+        world, stored, owners = self._world, self.versions_by_node(key), self._owners(key)
         for name in dict.fromkeys((*owners, *stored)):
             host, versions = world.host(name), stored.get(name, EMPTY)
             newest = self._is_newest(versions, stored)
             hints = [to for to, _, hinted in host.disk.durable.hints if hinted == key]
             writes = [
                 flight
-                for flight in followed
+                for flight in messages
                 if (flight.receiver, flight.key) == (name, key) and flight.kind in _WRITE_KINDS
             ]
             notes = (
@@ -353,7 +353,7 @@ class Focus:
                 "" if name in owners or hints or not owners else "not a replica",
             )
             note = ", ".join(filter(None, notes))
-            yield StepReplica(name, values_of(versions), versions.context, newest, note)
+            yield StepReplica(name, display_values(versions), versions.context, newest, note)
 
     def _is_newest(self, versions: Versions, stored: dict[str, Versions]) -> bool:
         """Return whether a replica is at least as new as all stored ones."""
@@ -362,8 +362,8 @@ class Focus:
         return all(includes_versions(versions, other) for other in stored.values())
 
 
-def _noun(reads: bool) -> str:
-    return "read" if reads else "write"
+def _operation_name(is_read: bool) -> str:
+    return "read" if is_read else "write"
 
 
 _CLIENT_EFFECTS = {

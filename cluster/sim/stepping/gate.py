@@ -1,6 +1,6 @@
 """The one mechanism that delivers, drops or holds individual messages in a simulation.
 
-Once the gate is open, every packet and client request becomes a `Flight`. A flight arrives at the time
+Once the gate is open, every packet and client request becomes a `SentMessage`. A flight arrives at the time
 that the network chose, and is delivered at once unless a rule, step mode or an earlier message stops
 it. An open gate that stops nothing therefore doesn't change the run.
 
@@ -22,7 +22,7 @@ from cluster.effects import Response
 from cluster.inputs import LinkClosed, Received, Request
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Action, Host, ResponseCallback, World
-from cluster.sim.stepping.contents import key_of, kind_of, summarize
+from cluster.sim.stepping.contents import message_key, message_kind, summarize_message
 from cluster.values.steps import ANY, CLIENT, RESPONSE_KINDS, Fate, MessageKind, StepCommand
 
 NONE_WAITS: Final = "no message is waiting"
@@ -39,7 +39,7 @@ class StepRefusedError(Exception):
     """A step command cannot be applied in the current state."""
 
 
-class Flight(Struct, eq=False):
+class SentMessage(Struct, eq=False):
     """One message, from the moment it is sent."""
 
     sender: str
@@ -62,12 +62,12 @@ class Flight(Struct, eq=False):
     """The boot epoch of the node that sent the message to another node."""
     ruled: bool = False
     """Whether an earlier command dropped the message when it arrived."""
-    reply: Flight | None = None
+    reply: SentMessage | None = None
     """The reply to a client's request, once it has been sent."""
 
     @property
     def label(self) -> str:
-        summary = summarize(self.body)
+        summary = summarize_message(self.body)
         if owner := getattr(self.body, "hint_for", ""):
             summary += f" for {owner}"
         if self.kind in ("forward", "result", "reply") and summary:
@@ -75,16 +75,16 @@ class Flight(Struct, eq=False):
         return summary if self.kind == "request" and summary else f"{self.kind} {summary}".strip()
 
     @property
-    def name(self) -> str:
-        return f"the {noun(self.kind)} from {party(self.sender)} to {party(self.receiver)}"
+    def description(self) -> str:
+        return f"the {kind_label(self.kind)} from {endpoint_label(self.sender)} to {endpoint_label(self.receiver)}"
 
     @property
-    def shares_connection(self) -> bool:
+    def uses_peer_tcp(self) -> bool:
         """Whether the message travels on the TCP connection between two nodes."""
         return self.tcp and self.on_loss is None
 
     @property
-    def stream(self) -> tuple[str, int, str]:
+    def stream_key(self) -> tuple[str, int, str]:
         return self.sender, self.epoch, self.receiver
 
     def matches(self, command: StepCommand) -> bool:
@@ -96,17 +96,17 @@ class Flight(Struct, eq=False):
         )
 
 
-def noun(kind: str) -> str:
+def kind_label(kind: str) -> str:
     """Return a kind of message as it appears in a sentence."""
     return {"forward": "forwarded request", "other": "message", ANY: "message"}.get(kind, kind)
 
 
-def party(name: str) -> str:
+def endpoint_label(name: str) -> str:
     """Return a sender or a receiver as it appears in a sentence."""
     return {CLIENT: "the client", ANY: "any node"}.get(name, name)
 
 
-class Closure(Struct, frozen=True):
+class ClosedConnection(Struct, frozen=True):
     """The end of a TCP connection between two nodes."""
 
     nodes: tuple[str, str]
@@ -120,50 +120,52 @@ class MessageGate:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.flights: list[Flight] = []
+        self.flights: list[SentMessage] = []
         """The messages that are neither delivered nor lost, oldest first."""
         self.stepping = False
         """Whether followed messages wait for a command."""
-        self.delivering: Flight | None = None
+        self.delivering: SentMessage | None = None
         """The message that its receiver is handling at this moment."""
-        self.on_sent: Callable[[Flight], None] = lambda _flight: None
-        self.on_ended: Callable[[Flight | Closure], None] = lambda _event: None
+        self.on_sent: Callable[[SentMessage], None] = lambda _flight: None
+        self.on_ended: Callable[[SentMessage | ClosedConnection], None] = lambda _event: None
         self._rules: list[StepCommand] = []
-        self._requests: dict[tuple[str, str, bool, int], Flight] = {}
+        self._requests: dict[tuple[str, str, bool, int], SentMessage] = {}
 
-    def open(self) -> None:
+    def start_intercepting(self) -> None:
         """Start tracking messages, including those that are already travelling."""
         self.world.intercept_packets(self._track_packet)
 
     # --- commands --------------------------------------------------------------------------------
 
-    def apply(self, command: StepCommand) -> str:
+    def apply(self, command: StepCommand) -> ActionSummary:
         """Deliver, drop or hold one message, and return a clause that says what was done. If no
         matching message is waiting, `drop` and `hold` apply to the next one that arrives.
         """
         verb = command.verb
-        self.check(command)
-        self.open()
+        self.validate(command)
+        self.start_intercepting()
         self.discard_undeliverable()
-        found = self.waiting(command)[command.nth - 1 :]
+        found = self.waiting_messages(command)[command.nth - 1 :]
         if command == StepCommand("deliver"):  # Prefer a message that the user hasn't held back.
-            found.sort(key=lambda f: (self.blocker(f) is not None, f.fate == "held"))
+            found.sort(key=lambda f: (self.blocking_message(f) is not None, f.fate == "held"))
         flight = next((f for f in found if verb != "hold" or f.fate != "held"), None)
         if flight is None:
-            return self._add_rule(command)
+            return self._defer_command(command)
         if verb == "hold":
             flight.fate = "held"
-            return f"held {flight.name}{', which blocks the connection' * flight.shares_connection}"
+            return (
+                f"held {flight.description}{', which blocks the connection' * flight.uses_peer_tcp}"
+            )
         if verb == "drop":
             self._drop(flight)
-            return f"dropped {flight.name}"
-        if (blocker := self.blocker(flight)) is not None:
-            raise StepRefusedError(f"TCP delivers in order, so deliver {blocker.name} first")
+            return f"dropped {flight.description}"
+        if (blocker := self.blocking_message(flight)) is not None:
+            raise StepRefusedError(f"TCP delivers in order, so deliver {blocker.description} first")
         self._deliver(flight)
-        self.release()
-        return f"delivered {flight.name}"
+        self.deliver_unblocked()
+        return f"delivered {flight.description}"
 
-    def check(self, command: StepCommand) -> None:
+    def validate(self, command: StepCommand) -> None:
         """Reject a command that names an unknown node, or that no message can ever match."""
         sender, receiver, kind = command.sender, command.receiver, command.kind
         for name in (sender, receiver):
@@ -177,53 +179,59 @@ class MessageGate:
             if name not in (ANY, CLIENT) and kind == own:
                 raise StepRefusedError(f"only the client {verb} a {own}")
 
-    def _add_rule(self, command: StepCommand) -> str:
-        wanted = f"{noun(command.kind)} from {party(command.sender)} to {party(command.receiver)}"
+    def _defer_command(self, command: StepCommand) -> ActionSummary:
+        wanted = f"{kind_label(command.kind)} from {endpoint_label(command.sender)} to {endpoint_label(command.receiver)}"
         wanted += f" for the key {command.key}" if command.key else ""
         if command.verb == "deliver" or command.nth > 1:
-            raise StepRefusedError(f"no such {wanted} is waiting" if self.waiting() else NONE_WAITS)
+            raise StepRefusedError(
+                f"no such {wanted} is waiting" if self.waiting_messages() else NONE_WAITS
+            )
         if len(self._rules) >= RULES_MAX:
             raise StepRefusedError(f"{RULES_MAX} commands are already waiting for their messages")
         self._rules.append(command)
         return f"chose to {command.verb} the next {wanted}"
 
-    def waiting(self, command: StepCommand | None = None) -> list[Flight]:
+    def waiting_messages(self, command: StepCommand | None = None) -> list[SentMessage]:
         """Return the messages that have arrived at the gate, or those that match `command`."""
         arrived = (flight for flight in self.flights if flight.fate != "sent")
         return [flight for flight in arrived if command is None or flight.matches(command)]
 
-    def blocker(self, flight: Flight) -> Flight | None:
+    def blocking_message(self, flight: SentMessage) -> SentMessage | None:
         """Return the first message that is ahead of `flight` on its TCP connection, if any."""
-        if not flight.shares_connection:
+        if not flight.uses_peer_tcp:
             return None
-        stream = flight.stream
-        first = next(f for f in self.flights if f.tcp and f.stream == stream)
+        stream = flight.stream_key
+        first = next(f for f in self.flights if f.tcp and f.stream_key == stream)
         return None if first is flight else first
 
-    def release(self) -> None:
+    def deliver_unblocked(self) -> None:
         """Deliver the waiting messages that nothing stops any longer."""
         self.discard_undeliverable()
-        for flight in self.waiting():
-            self._deliver_if_free(flight)
+        for flight in self.waiting_messages():
+            self._deliver_unless_blocked(flight)
 
     def discard_undeliverable(self) -> None:
         """Discard the messages whose receiving process has exited. Also discard the blocked
         connections of an exited sender, because their receivers have seen them close.
         """
         reset = {
-            f.stream for f in self.waiting() if f.shares_connection and not self._has_sender(f)
+            f.stream_key
+            for f in self.waiting_messages()
+            if f.uses_peer_tcp and not self._is_sender_up(f)
         }
         for flight in list(self.flights):
-            if not self._has_receiver(flight) or (flight.tcp and flight.stream in reset):
-                self._lose(flight, "lost")
+            if not self._is_receiver_up(flight) or (flight.tcp and flight.stream_key in reset):
+                self._discard(flight, "lost")
 
     # --- sending ---------------------------------------------------------------------------------
 
-    def ask(self, name: str, request: Request, then: ResponseCallback) -> Flight | None:
+    def send_request(
+        self, name: str, request: Request, then: ResponseCallback
+    ) -> SentMessage | None:
         """Send a client request like `World.ask`. The request and its reply pass through the gate.
         Return the request's flight, or None if the gate doesn't track it.
         """
-        world, key, closed = self.world, key_of(request), partial(then, None)
+        world, key, closed = self.world, message_key(request), partial(then, None)
         if world.interceptor is None or not world.takes(name):
             world.ask(name, request, then)
             return None
@@ -232,23 +240,25 @@ class MessageGate:
             if response is None:
                 closed()
                 return
-            reply = Flight(
+            reply = SentMessage(
                 name, CLIENT, "reply", response, True, partial(then, response), 0, closed
             )
             reply.key, reply.followed, flight.reply = key, flight.followed, reply
-            self._track(reply)()
+            self._register_arrival(reply)()
 
         send = partial(world.ask, name, request, on_response)
         boot = world.host(name).boots
-        flight = Flight(CLIENT, name, "request", request, True, send, boot, closed, key)
-        self._track(flight)()
+        flight = SentMessage(CLIENT, name, "request", request, True, send, boot, closed, key)
+        self._register_arrival(flight)()
         return flight
 
-    def _track_packet(self, target: Host, boot: int, event: Received, datagram: bool) -> Action:
+    def _track_packet(self, target: Host, boot_id: int, event: Received, datagram: bool) -> Action:
         sender, body = event.packet.sender, event.packet.body
         hand_over = partial(self.world.receive, target, event, datagram=datagram)
-        flight = Flight(sender, target.name, kind_of(body), body, not datagram, hand_over, boot)
-        flight.key, flight.epoch = key_of(body), event.packet.epoch
+        flight = SentMessage(
+            sender, target.name, message_kind(body), body, not datagram, hand_over, boot_id
+        )
+        flight.key, flight.epoch = message_key(body), event.packet.epoch
         number = getattr(body, "number", getattr(body, "round", 0))
         if flight.kind not in RESPONSE_KINDS:
             if flight.kind != "other":
@@ -257,21 +267,21 @@ class MessageGate:
                 del self._requests[next(iter(self._requests))]
         elif request := self._requests.get((target.name, sender, datagram, number)):
             flight.key, flight.followed = request.key, request.followed
-        return self._track(flight)
+        return self._register_arrival(flight)
 
-    def _track(self, flight: Flight) -> Action:
+    def _register_arrival(self, flight: SentMessage) -> Action:
         """Register a message, and return the action that makes it arrive."""
         self.flights.append(flight)
         self.on_sent(flight)
-        return partial(self._arrive, flight)
+        return partial(self._on_arrival, flight)
 
     # --- arriving --------------------------------------------------------------------------------
 
-    def _arrive(self, flight: Flight) -> None:
+    def _on_arrival(self, flight: SentMessage) -> None:
         if flight.fate != "sent":
             return
-        if not self._has_receiver(flight):
-            self._lose(flight, "lost")
+        if not self._is_receiver_up(flight):
+            self._discard(flight, "lost")
             return
         flight.fate, flight.arrived_at = "waiting", self.world.now
         if rule := next((rule for rule in self._rules if flight.matches(rule)), None):
@@ -281,66 +291,68 @@ class MessageGate:
                 self._drop(flight)
                 return
             flight.fate = "held"
-        if (ahead := self.blocker(flight)) is not None and ahead.boot != flight.boot:
+        if (ahead := self.blocking_message(flight)) is not None and ahead.boot != flight.boot:
             self.discard_undeliverable()  # The earlier message was for an earlier process.
-        self._deliver_if_free(flight)
-        if flight.shares_connection and flight.fate in ("waiting", "held"):
+        self._deliver_unless_blocked(flight)
+        if flight.uses_peer_tcp and flight.fate in ("waiting", "held"):
             self.world.after(RESPONSE_TIMEOUT_US, partial(self._time_out, flight))
 
-    def _has_sender(self, flight: Flight) -> bool:
+    def _is_sender_up(self, flight: SentMessage) -> bool:
         node = self.world.host(flight.sender).node
         return node is not None and node.epoch == flight.epoch
 
-    def _has_receiver(self, flight: Flight) -> bool:
+    def _is_receiver_up(self, flight: SentMessage) -> bool:
         if flight.receiver == CLIENT:
             return True
         host = self.world.host(flight.receiver)
         return host.node is not None and host.boots == flight.boot
 
-    def _deliver_if_free(self, flight: Flight) -> None:
+    def _deliver_unless_blocked(self, flight: SentMessage) -> None:
         stopped = flight.fate != "waiting" or (self.stepping and flight.followed)
-        if not stopped and self.blocker(flight) is None:
+        if not stopped and self.blocking_message(flight) is None:
             self._deliver(flight)
 
-    def _deliver(self, flight: Flight) -> None:
-        self._end(flight, "delivered")
+    def _deliver(self, flight: SentMessage) -> None:
+        self._record_outcome(flight, "delivered")
         outer, self.delivering = self.delivering, flight
         flight.hand_over()
         self.delivering = outer
 
-    def _drop(self, flight: Flight) -> None:
-        self._lose(flight, "dropped")
-        if flight.shares_connection:
-            self._close(flight, timed_out=False)
+    def _drop(self, flight: SentMessage) -> None:
+        self._discard(flight, "dropped")
+        if flight.uses_peer_tcp:
+            self._close_connection(flight, timed_out=False)
 
-    def _time_out(self, flight: Flight) -> None:
+    def _time_out(self, flight: SentMessage) -> None:
         if flight in self.flights:
             self.discard_undeliverable()
         if flight in self.flights:
-            self._close(flight, timed_out=True)
+            self._close_connection(flight, timed_out=True)
 
-    def _close(self, flight: Flight, *, timed_out: bool) -> None:
+    def _close_connection(self, flight: SentMessage, *, timed_out: bool) -> None:
         """Close the connection of a message. Both nodes notice, and their next messages use a new
         connection.
         """
         ends = flight.sender, flight.receiver
         sender, receiver = map(self.world.host, ends)
         self.on_ended(
-            Closure(ends, timed_out, tuple(h.name for h in (sender, receiver) if h.running))
+            ClosedConnection(
+                ends, timed_out, tuple(h.name for h in (sender, receiver) if h.running)
+            )
         )
         for other in list(self.flights):
-            if other.shares_connection and {other.sender, other.receiver} == set(ends):
-                self._lose(other, "lost")
+            if other.uses_peer_tcp and {other.sender, other.receiver} == set(ends):
+                self._discard(other, "lost")
         reason = "timeout" if timed_out else "closed"
         self.world.notify_link_closed(sender, LinkClosed(receiver.address, reason))
         self.world.notify_link_closed(receiver, LinkClosed(sender.address, "closed"))
 
-    def _lose(self, flight: Flight, fate: Fate) -> None:
-        self._end(flight, fate)
+    def _discard(self, flight: SentMessage, outcome: Fate) -> None:
+        self._record_outcome(flight, outcome)
         if flight.on_loss is not None:
             flight.on_loss()
 
-    def _end(self, flight: Flight, fate: Fate) -> None:
-        flight.fate = fate
+    def _record_outcome(self, flight: SentMessage, outcome: Fate) -> None:
+        flight.fate = outcome
         self.flights.remove(flight)
         self.on_ended(flight)

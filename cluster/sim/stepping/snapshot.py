@@ -5,7 +5,7 @@ original objects. A snapshot instead keeps a shallow copy of every mutable objec
 from a root. Restoring writes the copies back, so every reference stays valid.
 
 Frozen structs are treated as values and aren't entered. Module-level state isn't saved, and neither
-is that of a built-in type that `Snapshot._save` doesn't list, such as a generator.
+is that of a built-in type that `Snapshot._save_and_list_children` doesn't list, such as a generator.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ class Snapshot:
         self._restorers: list[Callable[[], object]] = []
         seen, pending = {id(root), id(excluded)}, [root]
         while pending:
-            for child in self._save(pending.pop()):
-                if not _is_value(type(child)) and id(child) not in seen:
+            for child in self._save_and_list_children(pending.pop()):
+                if not _is_immutable(type(child)) and id(child) not in seen:
                     seen.add(id(child))
                     pending.append(child)
 
@@ -46,30 +46,30 @@ class Snapshot:
         for restore in self._restorers:
             restore()
 
-    def _save(self, item: Any) -> Iterable[object]:
+    def _save_and_list_children(self, item: Any) -> Iterable[object]:
         """Save one object, and return the objects that it refers to."""
         keep = self._restorers.append
         if isinstance(item, dict):
-            keep(partial(_refill, item, dict(item)))
+            keep(partial(_restore_contents, item, dict(item)))
             return item.values()
         if isinstance(item, _BUFFERS):
             keep(partial(item.__setitem__, slice(None), item[:]))
             return ()
         if isinstance(item, _COLLECTIONS):
-            keep(partial(_refill, item, list(item)))
+            keep(partial(_restore_contents, item, list(item)))
             return item
         if isinstance(item, Random):
             keep(partial(item.setstate, item.getstate()))
             return ()
         if isinstance(item, FunctionType):
             return (*(item.__closure__ or ()), *(item.__defaults__ or ()))
-        if fields := {name: _read(item, name) for name in _attribute_names(type(item))}:
-            keep(partial(_reassign, item, fields))
+        if fields := {name: _read_attribute(item, name) for name in _attribute_names(type(item))}:
+            keep(partial(_restore_attributes, item, fields))
         return (getattr(item, "__dict__", None), *fields.values(), *gc.get_referents(item))
 
 
 @cache
-def _is_value(kind: type) -> bool:
+def _is_immutable(kind: type) -> bool:
     return kind.__struct_config__.frozen if issubclass(kind, Struct) else issubclass(kind, _VALUES)
 
 
@@ -85,21 +85,21 @@ def _attribute_names(kind: type) -> tuple[str, ...]:
     return tuple({name for names in found if isinstance(names, Iterable) for name in names})
 
 
-def _read(item: object, name: str) -> object:
+def _read_attribute(item: object, name: str) -> object:
     try:
         return getattr(item, name)
     except (AttributeError, ValueError):  # An empty cell raises ValueError.
         return _UNSET
 
 
-def _reassign(item: object, saved: dict[str, object]) -> None:
+def _restore_attributes(item: object, saved: dict[str, object]) -> None:
     for name, value in saved.items():
-        if value is not _UNSET and _read(item, name) is not value:
+        if value is not _UNSET and _read_attribute(item, name) is not value:
             setattr(item, name, value)
 
 
-def _refill(item: Any, saved: Any) -> None:
-    if isinstance(item, set) and item == set(saved):
+def _restore_contents(container: Any, saved: Any) -> None:
+    if isinstance(container, set) and container == set(saved):
         return
-    item.clear()
-    (item.update if isinstance(item, (dict, set)) else item.extend)(saved)
+    container.clear()
+    (container.update if isinstance(container, (dict, set)) else container.extend)(saved)

@@ -15,10 +15,16 @@ from cluster.config import MS
 from cluster.facts import Fact, MemberChanged
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
-from cluster.sim.stepping.contents import describe, format_state, format_values
-from cluster.sim.stepping.explanation import StepEvents, explain
-from cluster.sim.stepping.focus import Call, Focus, Probe
-from cluster.sim.stepping.gate import Closure, Flight, MessageGate, StepRefusedError
+from cluster.sim.stepping.contents import format_state, format_values, message_fields
+from cluster.sim.stepping.explanation import StepEvents, explain_step
+from cluster.sim.stepping.focus import Probe, RequestTracker, UserRequest
+from cluster.sim.stepping.gate import (
+    ActionSummary,
+    ClosedConnection,
+    MessageGate,
+    SentMessage,
+    StepRefusedError,
+)
 from cluster.values.faults import DELAY_MS_MAX
 from cluster.values.steps import (
     ANY,
@@ -50,10 +56,10 @@ class Stepper:
     def __init__(self, world: World) -> None:
         self._world = world
         self.gate = gate = MessageGate(world)
-        gate.on_sent, gate.on_ended = self._on_sent, self._on_ended
-        self._focus = Focus(world, gate)
+        gate.on_sent, gate.on_ended = self._on_sent, self._record_end_event
+        self._focus = RequestTracker(world, gate)
         self._events = StepEvents()
-        self._history: list[Flight | StepNote] = []
+        self._history: list[SentMessage | StepNote] = []
         self._steps = 0
         self._serial = 0
         self._sentence = ""
@@ -65,68 +71,68 @@ class Stepper:
         return self.gate.stepping
 
     @property
-    def running_step(self) -> int | None:
+    def current_step_id(self) -> int | None:
         """The `StepState.serial` that the current action leads to, or None outside step mode."""
         return self._serial + 1 if self.active else None
 
     # --- the user's actions ----------------------------------------------------------------------
 
-    def follow(self, call: Call) -> None:
+    def track_request(self, call: UserRequest) -> None:
         """Follow a read or a write that is about to be sent. Outside step mode, do nothing."""
         if self.active:
             self._focus.calls.append(call)
             self._focus.latest = call
 
-    def start(self, description: str, send: Callable[[], None]) -> str:
+    def start_request(self, description: str, send: Callable[[], None]) -> ActionSummary:
         """Send a read or a write. In step mode, this is a step, whose explanation is returned."""
 
         def action() -> str:
             send()
             return f"started {description}"
 
-        sentence = self._step(action)
+        sentence = self._run_step(action)
         return sentence if self.active else ""
 
-    def inject(self, fault: Callable[[], str]) -> str:
+    def inject_fault(self, apply_fault: Callable[[], str]) -> ActionSummary:
         """Inject or heal a fault, and return its status message, which is a clause in the past tense
         such as "killed n3". In step mode, this is a step.
         """
         if not self.active:
-            return fault()
+            return apply_fault()
         messages: list[str] = []
 
         def action() -> str:
-            messages.append(fault())
+            messages.append(apply_fault())
             self._world.run(self._world.now + RESET_WAIT_US)
             return messages[0]
 
-        self._step(action)
+        self._run_step(action)
         return messages[0]
 
-    def perform(self, command: StepCommand) -> str:
+    def perform(self, command: StepCommand) -> ActionSummary:
         """Apply any command except `back`, and return a sentence that explains the result."""
         if command.verb in MESSAGE_VERBS:
-            return self._step(lambda: self.gate.apply(command))
+            return self._run_step(lambda: self.gate.apply(command))
         if command.verb == "step":
-            return self._begin()
+            return self._enter_step_mode()
         if not self.active:
             raise StepRefusedError("step mode is off; start it with the command step")
         if command.verb == "probe":
-            self._check_probe(command)
-            return self._step(lambda: self._probe(command))
+            self._validate_probe_command(command)
+            return self._run_step(lambda: self._run_until_probe(command))
         if command.verb == "fire":
-            return self._step(lambda: self._fire(command))
+            return self._run_step(lambda: self._fire_timer(command))
         self.gate.stepping, self._state = False, None
         self._world.watchers.remove(self._on_fact)
-        self.gate.release()
+        self.gate.deliver_unblocked()
         return "You left step mode, and time is running."
 
-    def _begin(self) -> str:
+    def _enter_step_mode(self) -> ActionSummary:
         if self.active:
             raise StepRefusedError("step mode is already on")
         if len(self._world.hosts) > NODES_MAX:
             raise StepRefusedError(f"step mode supports at most {NODES_MAX} nodes")
-        self.gate.open()
+        self.gate.start_intercepting()
         self.gate.discard_undeliverable()
         self._focus.forget_finished()
         self._history = [flight for flight in self.gate.flights if flight.followed]
@@ -138,31 +144,33 @@ class Stepper:
         )
         return self._sentence
 
-    def _check_probe(self, command: StepCommand) -> None:
-        self.gate.check(command)
+    def _validate_probe_command(self, command: StepCommand) -> None:
+        self.gate.validate(command)
         names = {command.sender, command.receiver}
         if len(names) < 2 or not names <= self._world.hosts.keys():
             raise StepRefusedError("probe needs two different nodes, as in probe n1 n2")
         if not self._world.host(command.sender).running:
             raise StepRefusedError(f"{command.sender} is not running")
 
-    def _probe(self, command: StepCommand) -> str:
+    def _run_until_probe(self, command: StepCommand) -> ActionSummary:
         world, started_at = self._world, self._world.now
         probe = self._focus.latest = Probe(command.sender, command.receiver)
         round_us = len(world.hosts) * world.config.membership.probe_period_us
-        world.until(lambda: probe.started, PROBE_ROUNDS * round_us)
+        world.run_until(lambda: probe.started, PROBE_ROUNDS * round_us)
         return f"waited {(world.now - started_at) / 1e6:.2f} s for {probe.label}"
 
-    def _fire(self, command: StepCommand) -> str:
-        self.gate.check(command)
-        timers = [timer for timer in self._focus.timers() if command.sender in (ANY, timer.node)]
+    def _fire_timer(self, command: StepCommand) -> ActionSummary:
+        self.gate.validate(command)
+        timers = [
+            timer for timer in self._focus.pending_timers() if command.sender in (ANY, timer.node)
+        ]
         if len(timers) < command.nth:
             raise StepRefusedError("no such timer is pending")
         timer = timers[command.nth - 1]
         self._world.run(self._world.now + timer.remaining_us)
         return f"waited {timer.remaining_us / 1e6:.2f} s for the {timer.label}"
 
-    def _step(self, action: Callable[[], str]) -> str:
+    def _run_step(self, action: Callable[[], str]) -> ActionSummary:
         """Run an action as one step, and return the sentence that explains it. `action` returns a
         clause in the past tense, such as "killed n3". Outside step mode, no time passes.
         """
@@ -170,19 +178,19 @@ class Stepper:
         if not self.active:
             return f"You {action()}."
         focus.remember_ring()
-        before = {key: focus.stored(key) for key in focus.keys}
+        before = {key: focus.versions_by_node(key) for key in focus.tracked_keys}
         finished = [call for call in focus.calls if call.result]
         events = self._events = StepEvents()
         clause = action()
         self._state = None
-        self._run_until(self._is_settled, SETTLE_MAX_US)
-        self._run_until(self._offers_choice, QUEUE_WAIT_US)
-        self._run_until(self._needs_user, SETTLE_MAX_US)
+        self._run_until(self._is_quiescent, SETTLE_MAX_US)
+        self._run_until(self._has_message_or_is_done, QUEUE_WAIT_US)
+        self._run_until(self._awaits_user_input, SETTLE_MAX_US)
         self.gate.discard_undeliverable()
         notes = [note for key, old in before.items() for note in self._disk_changes(key, old)]
         events.changes[:0] = [(note.node, note.text) for note in notes]
         readers = {flight.sender for flight in events.sent if flight.kind == "read"}
-        for node in sorted(readers & focus.searching_nodes()):
+        for node in sorted(readers & focus.nodes_reading_past_quorum()):
             events.changes.append((node, "looked beyond R nodes because it had found no value"))
         self._history = [*self._history, *notes, *events.sent][-HISTORY_MAX:]
         ended = (call for call in focus.calls if call.result and call not in finished)
@@ -190,35 +198,37 @@ class Stepper:
         events.down = {name for name, host in self._world.hosts.items() if host.node is None}
         self._steps += 1
         self._serial += 1
-        self._sentence = explain(clause, events, self._describe_no_effect())
+        self._sentence = explain_step(clause, events, self._describe_no_effect())
         return self._sentence
 
     def _run_until(self, condition: Callable[[], bool], limit_us: int) -> None:
         """Advance time within a step, and record the listed timers that fire meanwhile."""
         world, end = self._world, self._world.now + limit_us
         while not condition() and world.now < end:
-            timers = self._focus.timers()
+            timers = self._focus.pending_timers()
             before_timer = timers[0].remaining_us - 1 if timers else limit_us
             if before_timer:
-                world.until(condition, min(before_timer, end - world.now))
+                world.run_until(condition, min(before_timer, end - world.now))
             else:
                 self._events.timers.append(timers[0].label)
                 world.run(world.now + 1)
 
-    def _offers_choice(self) -> bool:
+    def _has_message_or_is_done(self) -> bool:
         unfinished = any(not call.result for call in self._focus.calls)
         return not unfinished or any(flight.followed for flight in self.gate.flights)
 
-    def _needs_user(self) -> bool:
+    def _awaits_user_input(self) -> bool:
         """Return whether the step is over. A queue drains without a choice of the user."""
-        return self._is_settled() and (self._offers_choice() or not self._focus.is_queued())
+        return self._is_quiescent() and (
+            self._has_message_or_is_done() or not self._focus.is_queued_at_master()
+        )
 
-    def _is_settled(self) -> bool:
-        keys, world = self._focus.keys, self._world
+    def _is_quiescent(self) -> bool:
+        keys, world = self._focus.tracked_keys, self._world
         travelling = (f for f in self.gate.flights if f.fate == "sent")
         return not (
             any(flight.followed or flight.key in keys for flight in travelling)
-            or any(host.disk.is_writing(keys) for host in world.hosts.values())
+            or any(host.disk.has_pending_write(keys) for host in world.hosts.values())
             or world.has_due_events()
         )
 
@@ -231,7 +241,7 @@ class Stepper:
                 node,
                 f"stored {format_key(key)} = {format_values(versions)}{causes.get(node, ' in the background')}",
             )
-            for node, versions in self._focus.stored(key).items()
+            for node, versions in self._focus.versions_by_node(key).items()
             if not same_versions(before.get(node, EMPTY), versions)
         ]
 
@@ -247,22 +257,22 @@ class Stepper:
             ):
                 return f"{flight.receiver} is paused and has not read it"
         latest = self._focus.latest
-        if isinstance(latest, Call) and latest.result:
+        if isinstance(latest, UserRequest) and latest.result:
             return "no replica changed"
-        return f"{latest.label} {self._focus.progress()}" if latest else ""
+        return f"{latest.label} {self._focus.describe_progress()}" if latest else ""
 
     # --- observing -------------------------------------------------------------------------------
 
-    def _on_sent(self, flight: Flight) -> None:
+    def _on_sent(self, flight: SentMessage) -> None:
         if self.active:
-            self._focus.classify(flight)
+            self._focus.mark_if_tracked(flight)
             if flight.followed:
                 self._events.sent.append(flight)
 
-    def _on_ended(self, event: Flight | Closure) -> None:
-        if self.active and isinstance(event, Closure):
+    def _record_end_event(self, event: SentMessage | ClosedConnection) -> None:
+        if self.active and isinstance(event, ClosedConnection):
             self._events.closures.append(event)
-        elif self.active and isinstance(event, Flight):
+        elif self.active and isinstance(event, SentMessage):
             self._events.ended.append(event)
 
     def _on_fact(self, fact: Fact) -> None:
@@ -282,32 +292,34 @@ class Stepper:
         """Return what the step screen shows, or None outside step mode."""
         if self.active and self._state is None:
             focus, flights = self._focus, self.gate.flights
-            followed = [entry for entry in self._history if isinstance(entry, Flight)]
+            followed = [entry for entry in self._history if isinstance(entry, SentMessage)]
             key = focus.calls[-1].key if focus.calls else b""
-            chosen = [f for f in self.gate.waiting() if f.followed or f.fate == "held"]
+            chosen = [f for f in self.gate.waiting_messages() if f.followed or f.fate == "held"]
             self._state = StepState(
                 self._steps,
                 self._sentence,
                 focus.latest.label if focus.latest else "",
-                focus.progress(),
+                focus.describe_progress(),
                 format_key(key),
-                tuple(self.show(e) if isinstance(e, Flight) else e for e in self._history),
-                tuple(map(self.show, chosen)),
-                tuple(focus.timers()),
-                tuple(self.show(flight) for flight in flights if flight not in chosen),
-                tuple(focus.replicas(key, followed)) if key else (),
-                focus.roles(),
-                focus.forecast(key) if key else "",
+                tuple(
+                    self.to_display(e) if isinstance(e, SentMessage) else e for e in self._history
+                ),
+                tuple(map(self.to_display, chosen)),
+                tuple(focus.pending_timers()),
+                tuple(self.to_display(flight) for flight in flights if flight not in chosen),
+                tuple(focus.replica_states(key, followed)) if key else (),
+                focus.roles_by_node(),
+                focus.describe_expected_read(key) if key else "",
                 self._serial,
             )
         return self._state
 
-    def show(self, flight: Flight) -> StepMessage:
+    def to_display(self, flight: SentMessage) -> StepMessage:
         """Return the description of a message."""
         route = flight.sender, flight.receiver, flight.kind
         nth, blocker = 1, None
         if flight.fate in ("waiting", "held"):
-            nth += self.gate.waiting(StepCommand("deliver", *route)).index(flight)
-            blocker = self.gate.blocker(flight)
-        details, behind = describe(flight.body), blocker.label if blocker else ""
+            nth += self.gate.waiting_messages(StepCommand("deliver", *route)).index(flight)
+            blocker = self.gate.blocking_message(flight)
+        details, behind = message_fields(flight.body), blocker.label if blocker else ""
         return StepMessage(*route, flight.fate, flight.tcp, flight.label, details, nth, behind)

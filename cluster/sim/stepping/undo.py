@@ -23,20 +23,22 @@ class Checkpoints:
     def __init__(self) -> None:
         self._saved: list[_Saved] = []
 
-    def save_if_due(self, simulation: object, actions: int, inputs: int) -> None:
-        """Take a snapshot before a step, unless a recent one exists. `actions` and `inputs` are the
+    def save_if_due(self, simulation: object, action_count: int, input_count: int) -> None:
+        """Take a snapshot before a step, unless a recent one exists. `action_count` and `input_count` are the
         numbers of user actions and of node inputs so far.
         """
-        if not self._saved or inputs - self._saved[-1].inputs > REPLAY_INPUTS_MAX:
-            self._saved.append(_Saved(actions, inputs, Snapshot(simulation, excluded=self)))
+        if not self._saved or input_count - self._saved[-1].inputs > REPLAY_INPUTS_MAX:
+            self._saved.append(
+                _Saved(action_count, input_count, Snapshot(simulation, excluded=self))
+            )
         if len(self._saved) > SNAPSHOTS_MAX:
             del self._saved[1]
 
-    def restore(self, actions: int) -> bool:
+    def try_restore(self, action_count: int) -> bool:
         """Restore the latest snapshot that includes at most this many actions. Return False if there
         is none.
         """
-        kept = [saved for saved in self._saved if saved.actions <= actions]
+        kept = [saved for saved in self._saved if saved.actions <= action_count]
         if kept:
             self._saved = kept
             kept[-1].snapshot.restore()

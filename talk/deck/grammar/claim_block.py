@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from talk.deck.grammar.conditions import parse_predicate
 from talk.deck.grammar.cue_block import ALIAS, BlockContext
-from talk.deck.grammar.tokens import DeckSource, quote
-from talk.deck.model import DeckClaim, When
+from talk.deck.grammar.tokens import DeckSource, quote_for_error
+from talk.deck.model import ClaimTimingRule, DeckClaim
 
 CLAIM_FORMS = (
     "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"
     ", or `pair NAME`"
 )
-_ClaimTiming = tuple[When, str, int, list[str]]
+_ClaimTiming = tuple[ClaimTimingRule, str, int, list[str]]
 """A claim's rule, its cue's name, its deadline in microseconds, and the words of its condition."""
 
 
@@ -26,7 +26,7 @@ def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None
         return _parse_experiment_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
-        raise source.error(line, f"invalid claim {quote(text)}; write {CLAIM_FORMS}")
+        raise source.error(line, f"invalid claim {quote_for_error(text)}; write {CLAIM_FORMS}")
     tokens = rest.split()
     predicted = tokens[-2:] == ["as", "predicted"]
     when, alias, within, measured = _parse_claim_timing(
@@ -63,7 +63,7 @@ def _parse_claim_timing(source: DeckSource, words: list[str], line: int) -> _Cla
         case _:
             raise source.error(
                 line,
-                f"{quote(' '.join(words))} does not specify when the claim must hold; write "
+                f"{quote_for_error(' '.join(words))} does not specify when the claim must hold; write "
                 f"{CLAIM_FORMS}",
             )
 
@@ -77,5 +77,5 @@ def _parse_deadline_us(source: DeckSource, text: str, line: int) -> int:
 
 def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
     if not ALIAS.fullmatch(text):
-        raise source.error(line, f"{quote(text)} is not a valid cue name")
+        raise source.error(line, f"{quote_for_error(text)} is not a valid cue name")
     return text

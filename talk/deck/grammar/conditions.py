@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol, get_args
 
-from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote
+from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote_for_error
 from talk.deck.model import ALL, Predicate, Relation
 from talk.deck.vocabulary import BEAM
 
@@ -48,7 +48,7 @@ def parse_predicate(
     if parts is None:
         raise source.error(
             line,
-            f"{quote(text)} has no comparison operator (>, >=, <, <= or =); write a condition such as `deaths = 0`",
+            f"{quote_for_error(text)} has no comparison operator (>, >=, <, <= or =); write a condition such as `deaths = 0`",
         )
     left, right = parts["left"].split(), parts["right"].strip()
     beam = left[:1] == [BEAM]
@@ -61,7 +61,7 @@ def parse_predicate(
     return Predicate(left[0], tuple(left[1:]), relation, bound, normalized, beam)
 
 
-def node_number(text: str) -> int:
+def parse_node_number(text: str) -> int:
     """Return the number in a node name such as `n4`, or 0 if the text isn't a node name."""
     match = _NODE.fullmatch(text)
     return int(match[1]) if match else 0
@@ -78,7 +78,7 @@ def _parse_comparison_operator(source: DeckSource, text: str, line: int) -> Rela
         if relation == text:
             return relation
     hint = _OPERATOR_SUGGESTIONS.get(text, "one of > >= < <= =")
-    raise source.error(line, f"unknown comparison operator {quote(text)}; write {hint}")
+    raise source.error(line, f"unknown comparison operator {quote_for_error(text)}; write {hint}")
 
 
 def _find_measure(
@@ -89,7 +89,7 @@ def _find_measure(
     name, args = words[0], words[1:]
     if measures is None:
         if not _NAME.fullmatch(name):
-            raise source.error(line, f"{quote(name)} is not a valid measure name")
+            raise source.error(line, f"{quote_for_error(name)} is not a valid measure name")
         return None
     known = measures[source.parse_keyword(name, measures, line, "measure")]
     _check_measure_arguments(source, name, args, known, line)
@@ -104,16 +104,19 @@ def _check_measure_arguments(
     if not minimum <= len(args) <= len(parameters):
         usage = " ".join((name, *parameters))
         raise source.error(
-            line, f"wrong number of arguments in {quote(' '.join((name, *args)))}; write `{usage}`"
+            line,
+            f"wrong number of arguments in {quote_for_error(' '.join((name, *args)))}; write `{usage}`",
         )
     for arg, kind in zip(args, parameters, strict=False):
-        if "node" in kind.lower() and not node_number(arg):
+        if "node" in kind.lower() and not parse_node_number(arg):
             raise source.error(
-                line, f"invalid node name {quote(arg)} for `{name}`; use a name such as n4"
+                line,
+                f"invalid node name {quote_for_error(arg)} for `{name}`; use a name such as n4",
             )
         if kind == "ROOM" and not parse_room_number(arg):
             raise source.error(
-                line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
+                line,
+                f"invalid room name {quote_for_error(arg)} for `{name}`; use a name such as room-7",
             )
 
 
@@ -122,14 +125,15 @@ def _parse_threshold(source: DeckSource, text: str, unit: str | None, line: int)
         return ALL
     match = _BOUND.fullmatch(text)
     if match is None:
-        actual = quote(text) if text else "nothing"
+        actual = quote_for_error(text) if text else "nothing"
         raise source.error(
             line, f"expected a number or `all` after the comparison operator, but found {actual}"
         )
     value, written_unit = parse_number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
         raise source.error(
-            line, f"the bound {quote(text)} is negative; use 0 or more, or `all` for the total"
+            line,
+            f"the bound {quote_for_error(text)} is negative; use 0 or more, or `all` for the total",
         )
     if unit is None or not written_unit or _is_same_unit(unit, written_unit):
         # If the measure is unknown, a duration stays in the unit in which it was written.
@@ -141,7 +145,7 @@ def _parse_threshold(source: DeckSource, text: str, unit: str | None, line: int)
         return value
     raise source.error(
         line,
-        f"the bound {quote(text)} has the wrong unit, because the value is measured {unit_description}",
+        f"the bound {quote_for_error(text)} has the wrong unit, because the value is measured {unit_description}",
     )
 
 

@@ -20,14 +20,19 @@ from cluster.values.faults import (
     parse_loss_percent,
 )
 from cluster.values.steps import ANY, CLIENT, STEP_SYNTAX, parse_step
-from talk.deck.grammar.conditions import Measures, node_number, parse_predicate, parse_room_number
-from talk.deck.grammar.live_block import parse_live
+from talk.deck.grammar.conditions import (
+    Measures,
+    parse_node_number,
+    parse_predicate,
+    parse_room_number,
+)
+from talk.deck.grammar.live_block import parse_diagram
 from talk.deck.grammar.tokens import (
     NUMBER,
     DeckSource,
     DeckToken,
     parse_number,
-    quote,
+    quote_for_error,
     suggest_keyword,
 )
 from talk.deck.limits import MISTAKES_MAX, DeckLimitError
@@ -45,7 +50,7 @@ from talk.deck.model import (
     Trigger,
     Wait,
 )
-from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, VERBS, Verb
+from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, VERBS, ActionSyntax
 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
@@ -72,7 +77,7 @@ class BlockContext(Struct, frozen=True):
     pairs: frozenset[str] | None = None
     errors: list[DeckError] | None = None
     """The errors collected so far, or None if parsing stops at the first error."""
-    extra_verbs: Mapping[str, Verb] = {}
+    extra_verbs: Mapping[str, ActionSyntax] = {}
     """The actions that cues can use in addition to `VERBS`."""
 
     @contextmanager
@@ -104,22 +109,24 @@ class CueBlock(Struct, frozen=True):
     need: ClusterSpec | None
 
 
-def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
+def parse_cue(
+    context: BlockContext, numbered_lines: list[tuple[int, str]], fence_line: int
+) -> CueBlock:
     """Parse a `cue` block. Raise `DeckError` if it's invalid.
 
-    `lines` contains (line number, text) pairs, and `line` is the line number of the opening fence.
+    `numbered_lines` contains (line number, text) pairs, and `fence_line` is the line number of the opening fence.
     """
     source = context.source
     errors_before = context.error_count
     entries: list[tuple[int, str, list[DeckToken]]] = []
-    for line_number, text in lines:
+    for line_number, text in numbered_lines:
         with context.collect_errors():
             if words := source.tokenize(text, line_number):
                 entries.append((line_number, text, words))
     if not entries and context.error_count > errors_before:
         return CueBlock(None, None)
     if not entries:
-        raise source.error(line, "this cue block is empty; add a step or remove the block")
+        raise source.error(fence_line, "this cue block is empty; add a step or remove the block")
     need: ClusterSpec | None = None
     if _is_cluster_spec(entries[0][2]):
         line_number, text, _ = entries.pop(0)
@@ -133,16 +140,16 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
     if entries[0][2][0].text in ("on", "after", "at"):
         line_number, text, _ = entries.pop(0)
         with context.collect_errors():
-            trigger, alias = _parse_trigger(
+            trigger, alias = _parse_trigger_and_cue_name(
                 context, source.tokenize_unquoted(text, line_number), line_number
             )
     if not entries:
-        raise source.error(line, "this cue has no steps; add one, such as `kill n4`")
+        raise source.error(fence_line, "this cue has no steps; add one, such as `kill n4`")
     steps: list[Step] = []
     for line_number, text, words in entries:
         with context.collect_errors():
             steps.append(_parse_step(context, words, text, line_number))
-    return CueBlock(Cue(trigger, tuple(steps), alias, line), need)
+    return CueBlock(Cue(trigger, tuple(steps), alias, fence_line), need)
 
 
 # --- cluster requirements and triggers -------------------------------------------------------------
@@ -164,7 +171,7 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
         key, _, value = word.partition("=")
         if key not in ("nodes", "architecture", "rooms", "answers"):
             hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
-            raise source.error(line, f"unknown start option {quote(word)}; {hint}")
+            raise source.error(line, f"unknown start option {quote_for_error(word)}; {hint}")
         if key in fields:
             raise source.error(line, f"{key} is given twice")
         fields[key] = value
@@ -185,7 +192,9 @@ def _parse_integer(
     source: DeckSource, text: str, low: int, high: int, label: str, line: int
 ) -> int:
     if not re.fullmatch(r"[0-9]{1,9}", text) or not low <= int(text) <= high:
-        message = f"{label} must be a whole number from {low} to {high}, not {quote(text)}"
+        message = (
+            f"{label} must be a whole number from {low} to {high}, not {quote_for_error(text)}"
+        )
         raise source.error(line, message)
     return int(text)
 
@@ -194,18 +203,21 @@ def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     if not re.fullmatch(NUMBER, text) or parse_number(text) > RATE_MAX:
         raise source.error(
             line,
-            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {quote(text)}",
+            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {quote_for_error(text)}",
         )
     return parse_number(text)
 
 
-def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigger, str]:
+def _parse_trigger_and_cue_name(
+    context: BlockContext, words: list[str], line: int
+) -> tuple[Trigger, str]:
     source, alias = context.source, ""
     if len(words) >= 2 and words[-2] == "as":
         alias, words = words[-1], words[:-2]
         if not ALIAS.fullmatch(alias) or alias == END:
             raise source.error(
-                line, f"invalid cue name {quote(alias)}; use a lowercase word other than `end`"
+                line,
+                f"invalid cue name {quote_for_error(alias)}; use a lowercase word other than `end`",
             )
     if words[0] == "on":
         words = words[1:]
@@ -224,7 +236,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         case _:
             raise source.error(
                 line,
-                f"invalid trigger {quote(' '.join(words) or 'on')}; write `on enter`, `on "
+                f"invalid trigger {quote_for_error(' '.join(words) or 'on')}; write `on enter`, `on "
                 "key`, `after 2s` or `at PREDICATE`, optionally followed by `as NAME`",
             )
 
@@ -244,7 +256,7 @@ def _parse_step(context: BlockContext, words: list[DeckToken], text: str, line: 
         case "wait":
             return _parse_wait(context, rest, line)
         case "show":
-            return Show(parse_live(source, rest, line, context.pairs), line)
+            return Show(parse_diagram(source, rest, line, context.pairs), line)
         case "hide":
             if rest:
                 raise source.error(line, "`hide` takes no arguments")
@@ -267,35 +279,39 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     source, name, args = context.source, words[0], words[1:]
     verb = VERBS.get(name) or context.extra_verbs.get(name)
     if verb is None:
-        message = f"unknown step {quote(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
+        message = f"unknown step {quote_for_error(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
         if name in ("on", "after", "at"):
             message = "a cue can have only one trigger; open another ```cue block for this one"
         raise source.error(line, message)
     if not verb.args_min <= len(args) <= verb.args_max:
         usage = f"`{name} {verb.synopsis}`" if verb.synopsis else f"`{name}` without arguments"
         raise source.error(
-            line, f"wrong number of arguments in {quote(' '.join(words))}; write {usage}"
+            line, f"wrong number of arguments in {quote_for_error(' '.join(words))}; write {usage}"
         )
     if name in STEP_SYNTAX:
-        return _parse_step_command(source, words, line)
+        return _parse_step_mode_action(source, words, line)
     if name == BEAM:
         _check_erlang_action(source, args, line)
     for arg, kind in zip(args, verb.synopsis.split(), strict=False):
         _check_argument(context, name, arg, kind.strip("[]"), line)
     if len(set(args)) < len(args):
-        raise source.error(line, f"{name} takes two different nodes, not {quote(' '.join(args))}")
+        raise source.error(
+            line, f"{name} takes two different nodes, not {quote_for_error(' '.join(args))}"
+        )
     return Act(name, tuple(args), line)
 
 
-def _parse_step_command(source: DeckSource, words: list[str], line: int) -> Act:
+def _parse_step_mode_action(source: DeckSource, words: list[str], line: int) -> Act:
     try:
         command = parse_step(" ".join(words))
     except ValueError as error:
         raise source.error(line, str(error)) from None
     for name in (command.sender, command.receiver):
-        if name not in (ANY, CLIENT, MASTER) and not node_number(name):
+        if name not in (ANY, CLIENT, MASTER) and not parse_node_number(name):
             expected = f"a node, as in n4, `{MASTER}`, `{CLIENT}` or `{ANY}`"
-            raise source.error(line, f"{command.verb} takes {expected}, not {quote(name)}")
+            raise source.error(
+                line, f"{command.verb} takes {expected}, not {quote_for_error(name)}"
+            )
     return Act(words[0], tuple(words[1:]), line)
 
 
@@ -306,30 +322,34 @@ def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None
         usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
         hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
         raise source.error(
-            line, f"invalid arguments in {quote(' '.join(args))}; write {usage}{hint}"
+            line, f"invalid arguments in {quote_for_error(' '.join(args))}; write {usage}{hint}"
         )
 
 
-def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
+def _check_argument(context: BlockContext, verb: str, arg: str, kind: str, line: int) -> None:
     source, nodes = context.source, arg.split(",")
     if kind == "COUNT":
-        _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
+        _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{verb}'s count", line)
     if kind == "PAIR" and context.pairs is not None:
         source.parse_keyword(arg, sorted(context.pairs), line, "experiment")
     match kind:
-        case "NODE" if arg != MASTER and not node_number(arg):
-            message = f"{name} takes a node, as in n4, or `{MASTER}`, not {quote(arg)}"
-        case "NODE,NODE" if not all(map(node_number, nodes)) or len(set(nodes)) < len(nodes):
-            message = f"invalid node list {quote(arg)} for `{name}`; use comma-separated names such as n1,n2"
+        case "NODE" if arg != MASTER and not parse_node_number(arg):
+            message = f"{verb} takes a node, as in n4, or `{MASTER}`, not {quote_for_error(arg)}"
+        case "NODE,NODE" if not all(map(parse_node_number, nodes)) or len(set(nodes)) < len(nodes):
+            message = f"invalid node list {quote_for_error(arg)} for `{verb}`; use comma-separated names such as n1,n2"
         case "ROOM" if not parse_room_number(arg):
-            message = f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
+            message = (
+                f"invalid room name {quote_for_error(arg)} for `{verb}`; use a name such as room-7"
+            )
         case "SHARE" if parse_loss_percent(arg) < 0:
-            message = f"invalid packet loss {quote(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`"
+            message = f"invalid packet loss {quote_for_error(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{verb} {NOTHING}`"
         case "KEEP" if arg not in KEEPS:
-            message = f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}"
+            message = (
+                f"{verb}: unknown keep mode {quote_for_error(arg)}; {suggest_keyword(arg, KEEPS)}"
+            )
         case "TIME" if parse_delay_ms(arg) < 0:
             maximum = f"{DELAY_MS_MAX // 1_000}s"
-            message = f"invalid delay {quote(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`"
+            message = f"invalid delay {quote_for_error(arg)} for `{verb}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`"
         case _:
             return
     raise source.error(line, message)

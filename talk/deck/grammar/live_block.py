@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from talk.deck.grammar.tokens import NUMBER, DeckSource, quote, suggest_keyword
-from talk.deck.model import Diagram, Place
+from talk.deck.grammar.tokens import NUMBER, DeckSource, quote_for_error, suggest_keyword
+from talk.deck.model import Diagram, DiagramPosition
 from talk.deck.vocabulary import (
     AUDIT,
     BAR_OPTIONS,
@@ -17,7 +17,7 @@ from talk.deck.vocabulary import (
     OVERLAYS,
     PLACES,
     STOPS,
-    PictureKind,
+    DiagramKind,
 )
 
 _OPTION: Final = re.compile(r"([^\s=]+)=(\S+)")
@@ -31,7 +31,7 @@ _SUBJECTS: Final = {
 """For each diagram with a fixed choice of arguments: their name in errors, and the valid values."""
 
 
-def parse_live(
+def parse_diagram(
     source: DeckSource, words: list[str], line: int, experiment_names: frozenset[str] | None
 ) -> Diagram:
     """Parse the name and arguments of a live diagram, such as `ring` or `pair two-masters`.
@@ -46,12 +46,14 @@ def parse_live(
     for word in (word for word in words[1:] if "=" in word):
         match = _OPTION.fullmatch(word)
         if match is None:
-            raise source.error(line, f"an option must have the form key=value, not {quote(word)}")
+            raise source.error(
+                line, f"an option must have the form key=value, not {quote_for_error(word)}"
+            )
         if match[1] in options:
             raise source.error(line, f"{match[1]} is given twice")
         options[match[1]] = match[2]
     place = _parse_placement(source, options.pop("place", kind.place), line)
-    subject = _parse_subject(source, kind, subjects, line)
+    subject = _parse_diagram_argument(source, kind, subjects, line)
     if kind.name == "pair" and experiment_names is not None:
         source.parse_keyword(subject, experiment_names, line, "experiment")
     if subject and kind.name in _SUBJECTS:
@@ -59,7 +61,8 @@ def parse_live(
         source.parse_keyword(subject, known, line, label)
     if kind.name == "phone" and subject not in ("", AUDIT):
         raise source.error(
-            line, f"unexpected argument {quote(subject)}; write `phone` or `phone {AUDIT}`"
+            line,
+            f"unexpected argument {quote_for_error(subject)}; write `phone` or `phone {AUDIT}`",
         )
     if kind.name == "bars":
         _check_bar_chart_options(source, options, line)
@@ -73,7 +76,8 @@ def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: 
     for label, value in bars.items():
         if not BAR_VALUE.fullmatch(value):
             raise source.error(
-                line, f"the bar {quote(label)} needs a number, as in 83%, not {quote(value)}"
+                line,
+                f"the bar {quote_for_error(label)} needs a number, as in 83%, not {quote_for_error(value)}",
             )
     if bars and "source" not in options:
         raise source.error(line, "bars with figures need a source, as in `source=load_test`")
@@ -81,22 +85,24 @@ def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: 
         raise source.error(line, "the `best` option must be `low` or `high`")
 
 
-def _parse_subject(source: DeckSource, kind: PictureKind, subjects: list[str], line: int) -> str:
+def _parse_diagram_argument(
+    source: DeckSource, kind: DiagramKind, args: list[str], line: int
+) -> str:
     parameters = kind.synopsis.split()
-    if len(subjects) > len(parameters):
+    if len(args) > len(parameters):
         usage = " ".join((kind.name, *parameters))
         raise source.error(
-            line, f"unexpected argument {quote(subjects[len(parameters)])}; write `{usage}`"
+            line, f"unexpected argument {quote_for_error(args[len(parameters)])}; write `{usage}`"
         )
-    if not subjects and parameters and not parameters[0].startswith("["):
+    if not args and parameters and not parameters[0].startswith("["):
         raise source.error(line, f"missing argument; write `{kind.name} {kind.synopsis}`")
-    return subjects[0] if subjects else ""
+    return args[0] if args else ""
 
 
-def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
+def _parse_placement(source: DeckSource, text: str, line: int) -> DiagramPosition:
     for place in PLACES:
         if place == text:
             return place
     raise source.error(
-        line, f"the `place` option must be one of {', '.join(PLACES)}, not {quote(text)}"
+        line, f"the `place` option must be one of {', '.join(PLACES)}, not {quote_for_error(text)}"
     )

@@ -79,7 +79,8 @@ class DeckSource:
         quoted = next((word for word in tokens if word.quoted), None)
         if quoted is not None:
             raise self.error(
-                line, f"quotes are not allowed here; write {quote(quoted.text)} without quotes"
+                line,
+                f"quotes are not allowed here; write {quote_for_error(quoted.text)} without quotes",
             )
         return [word.text for word in tokens]
 
@@ -90,7 +91,9 @@ class DeckSource:
         for keyword in known:
             if keyword == word:
                 return keyword
-        raise self.error(line, f"unknown {label} {quote(word)}; {suggest_keyword(word, known)}")
+        raise self.error(
+            line, f"unknown {label} {quote_for_error(word)}; {suggest_keyword(word, known)}"
+        )
 
     def parse_duration_us(self, text: str, line: int, label: str) -> int:
         """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `label` names the
@@ -100,11 +103,12 @@ class DeckSource:
         if match is None:
             hint = f"{text}s" if re.fullmatch(NUMBER, text) else "3s, 500ms or 2min"
             raise self.error(
-                line, f"invalid duration {quote(text)}: {label} needs a unit, as in {hint}"
+                line,
+                f"invalid duration {quote_for_error(text)}: {label} needs a unit, as in {hint}",
             )
         us = parse_number(match[1]) * US[match[2]]
         if us > _DURATION_MAX_S * US["s"]:  # This also catches an overflow to infinity.
-            raise self.error(line, f"{label} is longer than a day: {quote(text)}")
+            raise self.error(line, f"{label} is longer than a day: {quote_for_error(text)}")
         return round(us)
 
 
@@ -113,7 +117,7 @@ def parse_number(text: str) -> float:
     return float(text.replace(",", ""))
 
 
-def quote(text: str) -> str:
+def quote_for_error(text: str) -> str:
     """Quote and truncate deck text for use in an error message."""
     text = " ".join(text.split())
     return f"“{text if len(text) <= _QUOTED_CHARS_MAX else text[: _QUOTED_CHARS_MAX - 1] + '…'}”"

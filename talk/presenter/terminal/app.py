@@ -12,9 +12,9 @@ from textual import events
 from textual.app import App, ComposeResult
 from textual.binding import Binding, BindingType
 
-from talk.presenter.model import PresenterCommand, PresenterMoment, Programme, StageMessage
+from talk.presenter.model import DeckOutline, PresenterCommand, PresenterSnapshot, StageMessage
 from talk.presenter.terminal.connection import PresenterConnection
-from talk.presenter.terminal.layout import paint
+from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from tui.dashboard.frame_widget import FrameView
 from tui.draw.frame import Frame
@@ -58,8 +58,8 @@ class PresenterApp(App[int]):
         """The error that made the view exit, or an empty string."""
         self._connection = connection
         self._canvas = FrameView(self.appearance)
-        self._programme: Programme | None = None
-        self._moment: PresenterMoment | None = None
+        self._programme: DeckOutline | None = None
+        self._moment: PresenterSnapshot | None = None
         self._disconnect_reason = "waiting for the stage"
         self._scroll = 0
         self._typed: str | None = None
@@ -71,7 +71,7 @@ class PresenterApp(App[int]):
 
     def on_mount(self) -> None:
         self._listener_task = asyncio.create_task(self._listen())
-        self.set_interval(CLOCK_S, self.show)
+        self.set_interval(CLOCK_S, self.repaint)
 
     async def _listen(self) -> None:
         await self._connection.run(self._on_stage_message, self._on_disconnected)
@@ -80,17 +80,17 @@ class PresenterApp(App[int]):
 
     def _on_stage_message(self, message: StageMessage) -> None:
         self._disconnect_reason = ""
-        if isinstance(message, Programme):
+        if isinstance(message, DeckOutline):
             self._programme = message
             return
         if self._moment is None or message.number != self._moment.number:
             self._scroll = 0
         self._moment = message
-        self.show()
+        self.repaint()
 
     def _on_disconnected(self, reason: str) -> None:
         self._disconnect_reason = reason
-        self.show()
+        self.repaint()
 
     # --- keys ------------------------------------------------------------------------------------
 
@@ -101,11 +101,11 @@ class PresenterApp(App[int]):
 
     def action_type(self) -> None:
         self._typed = ""
-        self.show()
+        self.repaint()
 
     def action_scroll(self, rows: int) -> None:
         self._scroll = max(0, self._scroll + rows)
-        self.show()
+        self.repaint()
 
     def action_leave(self) -> None:
         if self._listener_task is not None:
@@ -130,21 +130,21 @@ class PresenterApp(App[int]):
             self._typed = self._typed[:-1]
         elif (event.character or "") in "0123456789" and event.character:
             self._typed = (self._typed + event.character)[:TYPED_MAX]
-        self.show()
+        self.repaint()
 
     def _send_key(self, command: PresenterCommand, slide: int = 0) -> None:
-        task = asyncio.create_task(self._connection.send_key(command, slide))
+        task = asyncio.create_task(self._connection.try_send_key(command, slide))
         self._send_tasks.add(task)
         task.add_done_callback(self._send_tasks.discard)
 
     # --- rendering -------------------------------------------------------------------------------
 
-    def show(self) -> None:
+    def repaint(self) -> None:
         width, height = self._canvas.size
         if width and height:
-            self._canvas.show(self.picture(width, height))
+            self._canvas.show(self.render_frame(width, height))
 
-    def picture(self, width: int, height: int) -> Frame:
+    def render_frame(self, width: int, height: int) -> Frame:
         if self._programme is None or self._moment is None:
             frame = Frame(width, height)
             frame.text(
@@ -159,7 +159,7 @@ class PresenterApp(App[int]):
             disconnect_reason=self._disconnect_reason,
             glyphs=self.appearance.glyphs,
         )
-        return paint(self._programme, self._moment, state, width, height)
+        return paint_presenter_view(self._programme, self._moment, state, width, height)
 
     def on_frame_view_resized(self) -> None:
-        self.show()
+        self.repaint()

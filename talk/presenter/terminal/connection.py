@@ -81,7 +81,7 @@ class PresenterConnection:
                 await asyncio.sleep(RETRY_S[min(attempts, len(RETRY_S) - 1)])
                 attempts += 1
 
-    async def send_key(self, command: PresenterCommand, slide: int = 0) -> bool:
+    async def try_send_key(self, command: PresenterCommand, slide: int = 0) -> bool:
         """Send a key press to the stage. Return False if there is no connection."""
         if self._socket is None or self._socket.closed:
             return False

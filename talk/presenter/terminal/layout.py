@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from talk.presenter.model import PresenterMoment, Programme
+from talk.presenter.model import DeckOutline, PresenterSnapshot
 from talk.presenter.terminal.panels import WIDE, PresenterPainter, TerminalState, truncate_to_width
 from tui.draw.frame import Frame
 from tui.draw.frame import StyledText as Runs
@@ -21,10 +21,10 @@ hint appear.
 """
 
 
-def paint(
-    programme: Programme, moment: PresenterMoment, state: TerminalState, width: int, height: int
+def paint_presenter_view(
+    outline: DeckOutline, snapshot: PresenterSnapshot, state: TerminalState, width: int, height: int
 ) -> Frame:
-    page = PresenterPainter(programme, moment, state, width, height)
+    page = PresenterPainter(outline, snapshot, state, width, height)
     page.draw_header()
     if width < SMALL[0] or height < SMALL[1]:
         page.draw_status_line(height - 1)
@@ -128,7 +128,7 @@ def _paint_narrow_layout(painter: PresenterPainter) -> None:
         )
         frame.text(after, height - 5, truncate_to_width(next_slide.title + live, width - after - 2))
     if moment.states and not short:
-        frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
+        frame.text_right(width - 2, height - 5, ", ".join(moment.states), "suspect")
     if not short:
         painter.draw_schedule_status(height - 4)
     painter.draw_status_line(height - 2)

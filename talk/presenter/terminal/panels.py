@@ -11,48 +11,51 @@ from msgspec import Struct
 from talk.pictures.tiles import TextAndStyle
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
-    Against,
+    DeckOutline,
     LineState,
-    PresenterMoment,
-    Programme,
+    PaceBaseline,
+    PresenterSnapshot,
     SlideOverviewEntry,
     StepLine,
-    TalkClocks,
+    TalkPace,
 )
 from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, NextRow, StyledText
 from tui.draw.panel import fit
 from tui.glyphs import GlyphSet
-from tui.view.format import counted, elapsed
+from tui.view.format import counted, format_stopwatch
 from tui.view.text_width import text_width
 
 LATE_S: Final = 120
 """Seconds behind schedule above which the delay is displayed as an error instead of a warning."""
 
 
-def describe_pace(clock: TalkClocks, *, verbose: bool) -> TextAndStyle:
+def describe_pace(pace: TalkPace, *, verbose: bool) -> TextAndStyle:
     """Return the text and style role that show how far the talk is ahead of or behind schedule."""
-    against: Against = clock.baseline
+    against: PaceBaseline = pace.baseline
     if not against:
         return "", ""
     baseline = f" the {against}" if verbose else ""
-    if clock.behind_s > 0:
-        role = "bad" if clock.behind_s > LATE_S else "warn"
-        return f"{elapsed(clock.behind_s)} behind{baseline}", role
-    if clock.behind_s < 0:
-        return f"{elapsed(-clock.behind_s)} ahead{' of' + baseline if verbose else ''}", "good"
+    if pace.behind_s > 0:
+        role = "bad" if pace.behind_s > LATE_S else "warn"
+        return f"{format_stopwatch(pace.behind_s)} behind{baseline}", role
+    if pace.behind_s < 0:
+        return (
+            f"{format_stopwatch(-pace.behind_s)} ahead{' of' + baseline if verbose else ''}",
+            "good",
+        )
     return f"on {against}" if against == "plan" else "as rehearsed", "good"
 
 
-def format_minutes(card: SlideOverviewEntry) -> str:
+def format_expected_minutes(entry: SlideOverviewEntry) -> str:
     """Format a slide's expected duration in minutes, such as `2` or `.5`."""
-    planned = card.usual_s if card.usual_s is not None else card.plan_s
+    planned = entry.usual_s if entry.usual_s is not None else entry.plan_s
     return f"{planned / 60:.0f}" if planned >= 57 else f"{planned / 60:.1f}"[1:] if planned else ""
 
 
-def card_label(card: SlideOverviewEntry) -> str:
+def overview_label(entry: SlideOverviewEntry) -> str:
     """Return a slide's label in the overview: its number, or `?` and the question's number."""
-    return f"?{card.label}" if card.kind == "question" else card.label
+    return f"?{entry.label}" if entry.kind == "question" else entry.label
 
 
 def visible_range(item_widths: Sequence[int], current_index: int, width: int) -> tuple[int, int]:
@@ -138,13 +141,13 @@ class PresenterPainter:
 
     def __init__(
         self,
-        programme: Programme,
-        moment: PresenterMoment,
+        outline: DeckOutline,
+        snapshot: PresenterSnapshot,
         state: TerminalState,
         width: int,
         height: int,
     ) -> None:
-        self.programme, self.moment, self.state = programme, moment, state
+        self.programme, self.moment, self.state = outline, snapshot, state
         self.frame = Frame(width, height)
         self.ascii = state.glyphs == "ascii"
         self.scroll_hint = "" if self.ascii else ", ↓ scrolls"
@@ -156,7 +159,7 @@ class PresenterPainter:
 
     def draw_lines(
         self, x: int, y: int, end_y: int, lines: Sequence[StyledText], *, overflow_label: str = ""
-    ) -> int:
+    ) -> NextRow:
         """Draw lines from row `y` up to row `end_y`, and return the next free row. If some lines
         don't fit, the last row shows how many were omitted.
         """
@@ -183,11 +186,15 @@ class PresenterPainter:
         if wide and self.state.time:
             parts.append((self.state.time, "muted"))
         if clock.running:
-            total = f" of {elapsed(clock.total_s)}" if clock.total_s else ""
-            parts.append((elapsed(clock.elapsed_s) + total, "title"))
+            total = f" of {format_stopwatch(clock.total_s)}" if clock.total_s else ""
+            parts.append((format_stopwatch(clock.elapsed_s) + total, "title"))
             left = clock.total_s - clock.elapsed_s
             if wide and clock.total_s:
-                label = f"{elapsed(left)} left" if left >= 0 else f"{elapsed(-left)} over"
+                label = (
+                    f"{format_stopwatch(left)} left"
+                    if left >= 0
+                    else f"{format_stopwatch(-left)} over"
+                )
                 parts.append((label, "" if left >= 0 else "bad"))
         else:
             parts.append(("the timer starts at slide 2", "muted"))
@@ -212,13 +219,13 @@ class PresenterPainter:
             rows += wrap_note(paragraph, width)
         return rows[min(self.state.scroll, max(0, len(rows) - 1)) :]
 
-    def cue_rows(self, width: int, rows: int) -> list[StyledText]:
+    def cue_rows(self, width: int, max_rows: int) -> list[StyledText]:
         cues = self.moment.cues
         current = next(
             (n for n, line in enumerate(cues) if line.state in ("now", "late", "next")), 0
         )
-        first = max(0, min(current - rows // 2, len(cues) - rows))
-        last = min(len(cues), first + rows)
+        first = max(0, min(current - max_rows // 2, len(cues) - max_rows))
+        last = min(len(cues), first + max_rows)
         shown = [self._cue_row(line, width) for line in cues[first:last]]
         if first:
             shown[0] = [(f"… {first + 1} before", "muted")]
@@ -229,7 +236,7 @@ class PresenterPainter:
     def _cue_row(self, line: StepLine, width: int) -> StyledText:
         mark = (CUE_ASCII if self.ascii else CUE_MARKS)[line.state]
         role = CUE_ROLES[line.state]
-        when = elapsed(int(line.at_s)) if line.at_s >= 0 else line.state
+        when = format_stopwatch(int(line.at_s)) if line.at_s >= 0 else line.state
         when = when if line.at_s >= 0 or line.state in ("next", "then") else ""
         label = truncate_to_width(line.detail, width // 2)
         available = width - 9 - len(label) - (2 if label else 0)
@@ -311,7 +318,9 @@ class PresenterPainter:
         """Draw the slide overview with the minutes for each slide, centered on the current slide."""
         cards = [card for card in self.programme.cards if card.kind != "still"]
         here = next((n for n, card in enumerate(cards) if card.number == self.moment.number), 0)
-        cells = [max(len(card_label(card)), len(format_minutes(card))) + 1 for card in cards]
+        cells = [
+            max(len(overview_label(card)), len(format_expected_minutes(card))) + 1 for card in cards
+        ]
         first, last = visible_range(cells, here, self.frame.width - 24)
         x = 10
         self.frame.text(1, y, "slides", "muted")
@@ -322,13 +331,15 @@ class PresenterPainter:
             card = cards[index]
             spent = card.number <= len(self.moment.spent_s) and self.moment.spent_s[card.number - 1]
             is_current = index == here
-            text = f"{card_label(card):>{cells[index] - 1}}"
+            text = f"{overview_label(card):>{cells[index] - 1}}"
             role = "title" if is_current else "alive" if spent else "accent" if card.live else ""
             self.frame.text(x, y, text, role, bold=is_current)
             if is_current:
                 self.frame.text(x - 1, y, "[" if self.ascii else "▐", "accent")
                 self.frame.text(x + len(text), y, "]" if self.ascii else "▌", "accent")
-            self.frame.text(x, y + 1, f"{format_minutes(card):>{cells[index] - 1}}", "muted")
+            self.frame.text(
+                x, y + 1, f"{format_expected_minutes(card):>{cells[index] - 1}}", "muted"
+            )
             x += cells[index]
         if last < len(cards):
             self.frame.text(x, y, "…", "muted")
@@ -339,7 +350,10 @@ class PresenterPainter:
             return
         width = min(self.frame.width - 24, 60)
         for row, (name, share, end) in enumerate(
-            (("plan", clock.time_share, elapsed(clock.total_s)), ("you", clock.plan_share, ""))
+            (
+                ("plan", clock.time_share, format_stopwatch(clock.total_s)),
+                ("you", clock.plan_share, ""),
+            )
         ):
             self.frame.text(1, y + row, name, "muted")
             at = round(share * (width - 1))
@@ -364,4 +378,6 @@ class PresenterPainter:
             name = {"←": "left", "↑↓": "up/down"}.get(key, key) if self.ascii else key
             x = self.frame.text(x, y, name, "key")
             x = self.frame.text(x + 1, y, description, "muted") + 2
-        self.frame.right(width - 1, y, label, "bad" if self.state.disconnect_reason else "muted")
+        self.frame.text_right(
+            width - 1, y, label, "bad" if self.state.disconnect_reason else "muted"
+        )

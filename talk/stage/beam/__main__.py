@@ -12,4 +12,4 @@ from talk.stage.beam.recorder import record_erlang_session
 if __name__ == "__main__":
     if not is_elixir_installed():
         sys.exit("recording requires Elixir (mix) and Erlang")
-    asyncio.run(record_erlang_session(final=sys.argv[1:] == ["final"]))
+    asyncio.run(record_erlang_session(final_design=sys.argv[1:] == ["final"]))

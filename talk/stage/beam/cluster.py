@@ -16,9 +16,11 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.facts import Fact
 from cluster.input_limits import MIB, read_file
-from talk.pictures.beam import NO_DATA_STATES, BeamResult
+from cluster.sim.stepping.gate import ActionSummary
+from talk.pictures.beam import NO_DATA_STATES, BeamStatus
 from talk.stage.beam.processes import ENDED, PROJECT, BeamNodes, is_elixir_installed
 from talk.stage.beam.reader import BeamOutputParser
 from tui.fold.fold import fold
@@ -45,7 +47,7 @@ class BeamError(Exception):
     """A command on the BEAM nodes failed."""
 
 
-Timed = tuple[int, str]
+TimedLine = tuple[int, str]
 """An output line with its time, as (microseconds since the command, line)."""
 
 
@@ -57,7 +59,7 @@ class BeamRecording:
     def __init__(self, text: str) -> None:
         self.made = ""
         """The date of the recording and the Elixir and Erlang versions."""
-        self._outputs: dict[str, list[list[Timed]]] = {}
+        self._outputs: dict[str, list[list[TimedLine]]] = {}
         part = self._outputs.setdefault("", [[]])[0]
         for line in text.splitlines():
             if line.startswith("#"):
@@ -69,10 +71,10 @@ class BeamRecording:
                 at, _, output = line.partition(" ")
                 part.append((int(at), output))
 
-    def output_of(self, command: str, time: int) -> list[Timed]:
+    def output_of(self, command: str, occurrence: int) -> list[TimedLine]:
         """Return the recorded output of a command.
 
-        A command can occur several times in the recording, and `time` selects the occurrence,
+        A command can occur several times in the recording, and `occurrence` selects the occurrence,
         counted from 0. If there are too few occurrences, the last one is used. Raise `BeamError` if
         the command wasn't recorded.
         """
@@ -81,7 +83,7 @@ class BeamRecording:
             raise BeamError(
                 f"the recorded run does not include “{command}”; install Elixir (mix) to run this command"
             )
-        return times[min(time, len(times) - 1)]
+        return times[min(occurrence, len(times) - 1)]
 
 
 class BeamCluster:
@@ -89,7 +91,7 @@ class BeamCluster:
     recording.
 
     Real nodes run if `use_real_nodes` is set and Elixir is installed. With `real_time`, the cluster uses
-    wall-clock time. Otherwise, its clock advances only in `pass_time`. With `final`, five nodes run
+    wall-clock time. Otherwise, its clock advances only in `advance_clock`. With `final`, five nodes run
     the talk's final design. Otherwise, three nodes run its earlier designs.
     """
 
@@ -113,7 +115,7 @@ class BeamCluster:
         self._now = 0
         self._reader = BeamOutputParser()
         self._nodes: BeamNodes | None = None
-        self._inbox: deque[Timed] = deque()
+        self._inbox: deque[TimedLine] = deque()
         """Unprocessed output lines with their timestamps. Lines from a recording can be in the
         future.
         """
@@ -131,20 +133,20 @@ class BeamCluster:
         """The measured slowdown factor of this machine, at least 1."""
 
     @property
-    def now(self) -> int:
+    def now(self) -> TimeUs:
         return time_ns() // 1_000 if self._paced else self._now
 
-    def pass_time(self, duration_us: int) -> None:
+    def advance_clock(self, duration_us: int) -> None:
         """Advance the virtual clock. This has no effect when wall-clock time is used."""
         self._now += duration_us
 
     @property
-    def result(self) -> BeamResult:
+    def status(self) -> BeamStatus:
         recorded = self._recording.made if self._recording is not None else ""
         return replace(self._reader.result, recorded=recorded, error=self.error_message)
 
     @property
-    def last(self) -> str:
+    def last_command_status(self) -> str:
         return self._reader.last
 
     def start_in_background(self) -> None:
@@ -160,7 +162,7 @@ class BeamCluster:
         self._up.clear()
         self._exited = False
         if self.live:
-            self._nodes = BeamNodes(self._on_output, final=self.final)
+            self._nodes = BeamNodes(self._on_output, final_design=self.final)
             try:
                 await self._nodes.start()
                 await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), is_prefetch=True)
@@ -198,7 +200,7 @@ class BeamCluster:
         """Stop the real nodes and continue with the recorded run."""
         self.live, self.error_message = False, reason
         if self._nodes is not None:
-            await self._nodes.end()
+            await self._nodes.stop()
         self._nodes = None
         self._start_replay()
 
@@ -207,9 +209,9 @@ class BeamCluster:
             self._queue_recorded_output("")
         except BeamError as error:
             self.error_message = str(error)
-            self._reader.result = BeamResult("absent")
+            self._reader.result = BeamStatus("absent")
 
-    def _queue_recorded_output(self, command: str) -> list[Timed]:
+    def _queue_recorded_output(self, command: str) -> list[TimedLine]:
         """Queue the recorded output of a command, and return it. Raise `BeamError` if it's
         unavailable.
         """
@@ -244,11 +246,11 @@ class BeamCluster:
 
     def take_new_facts(self) -> list[Fact]:
         """Return the facts since the last call. They have already been applied to `view`."""
-        self._read()
+        self._process_pending_output()
         facts, self._facts = self._facts, []
         return facts
 
-    def _read(self) -> None:
+    def _process_pending_output(self) -> None:
         now = self.now
         facts: list[Fact] = []
         while self._inbox and self._inbox[0][0] <= now:
@@ -263,7 +265,9 @@ class BeamCluster:
             self.view = fold(self.view, facts)
             self._facts += facts
 
-    async def perform(self, words: tuple[str, ...], *, is_prefetch: bool = False) -> str:
+    async def run_command(
+        self, argv: tuple[str, ...], *, is_prefetch: bool = False
+    ) -> ActionSummary:
         """Wait for the nodes to start, and then run a command. Raise `BeamError` on failure.
 
         With `is_prefetch`, the start doesn't time out until `is_awaited` is set.
@@ -274,20 +278,22 @@ class BeamCluster:
         await asyncio.shield(self._starting)
         async with self._command_lock:
             self._modified = True
-            command = " ".join(words)
-            self._read()  # Process earlier output before the command takes effect.
-            self._apply_facts(self._reader.on_command(words, self.now))
+            command = " ".join(argv)
+            self._process_pending_output()  # Process earlier output before the command takes effect.
+            self._apply_facts(self._reader.on_command(argv, self.now))
             if self._nodes is None:
                 await self._wait_for_replay(self._queue_recorded_output(command))
                 return f"{command}, as recorded"
-            response = ENDED if self._exited else await self._send_command(self._nodes, words)
+            response = (
+                ENDED if self._exited else await self._send_and_await_reply(self._nodes, argv)
+            )
             if response == ENDED:
                 raise BeamError("the BEAM nodes have exited; press N to restart them")
             if not response.startswith("did "):
                 raise BeamError(f"the BEAM nodes {response}")
             return command
 
-    async def _send_command(self, nodes: BeamNodes, command: tuple[str, ...]) -> str:
+    async def _send_and_await_reply(self, nodes: BeamNodes, command: tuple[str, ...]) -> str:
         """Send a command and return the controller's response. Raise `BeamError` on timeout."""
         self._response = asyncio.get_running_loop().create_future()
         nodes.send_command(command)
@@ -296,7 +302,7 @@ class BeamCluster:
         except TimeoutError:
             raise BeamError(f"the BEAM command “{' '.join(command)}” timed out") from None
 
-    async def _wait_for_replay(self, lines: list[Timed]) -> None:
+    async def _wait_for_replay(self, lines: list[TimedLine]) -> None:
         """Wait as long as a command took when it was recorded.
 
         With a virtual clock, advance the clock by that duration instead of sleeping.
@@ -314,8 +320,8 @@ class BeamCluster:
         """
         end = self.now + NOTICED_US
         while self._paced and self.now < end:
-            self._read()
-            if self.result.kill is not None and self.result.kill.known:
+            self._process_pending_output()
+            if self.status.kill is not None and self.status.kill.known:
                 return
             await asyncio.sleep(0.01)
 
@@ -325,7 +331,7 @@ class BeamCluster:
         if self._exited or (self._modified and needs_new_nodes):
             await self.stop()
         elif self._modified:
-            await self.perform(("begin",))
+            await self.run_command(("begin",))
         self.start_in_background()
         self._modified = False
 
@@ -336,4 +342,4 @@ class BeamCluster:
             await asyncio.gather(starting, return_exceptions=True)
         nodes, self._nodes = self._nodes, None
         if nodes is not None:
-            await nodes.end()
+            await nodes.stop()

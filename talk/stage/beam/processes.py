@@ -28,9 +28,9 @@ KERNEL_FLAGS: Final = {
 """The flags for each set of kernel settings that the controller can request."""
 
 
-def quiz_environment(nodes: int) -> dict[str, str]:
+def quiz_app_env_vars(node_count: int) -> dict[str, str]:
     """Return the environment for the talk's project on a cluster of the nodes n1, n2, ..."""
-    members = ",".join(f"'n{number}@{LOOPBACK}'" for number in range(1, nodes + 1))
+    members = ",".join(f"'n{number}@{LOOPBACK}'" for number in range(1, node_count + 1))
     schedulers = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
     return {
         "MIX_ENV": "dev",
@@ -40,31 +40,31 @@ def quiz_environment(nodes: int) -> dict[str, str]:
 
 class BeamNodes:
     """The nodes and their controller, `demo/stage.exs`, which describes the lines that it accepts
-    and prints. With `final`, the controller is `demo/final.exs`, and there are five nodes with the
+    and prints. With `final_design`, the controller is `demo/final.exs`, and there are five nodes with the
     settings of `masterless mix`. All of them exit when the current process exits.
     """
 
-    def __init__(self, on_output: Callable[[str], None], *, final: bool = False) -> None:
+    def __init__(self, on_output: Callable[[str], None], *, final_design: bool = False) -> None:
         self._on_line = on_output
-        self._script = "demo/final.exs" if final else "demo/stage.exs"
+        self._script = "demo/final.exs" if final_design else "demo/stage.exs"
         options = BeamOptions(
             PROJECT,
             connect=False,
             tick_s=None,
             erl_flags=KERNEL_FLAGS["apart"],
-            environment=quiz_environment(3),
+            environment=quiz_app_env_vars(3),
         )
-        if final:
-            options = BeamOptions(PROJECT, nodes=5, environment=quiz_environment(5))
+        if final_design:
+            options = BeamOptions(PROJECT, nodes=5, environment=quiz_app_env_vars(5))
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._process: Process | None = None
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         """Start the nodes in the background. The controller prints `up` when they are ready."""
-        self._task = asyncio.create_task(self._run())
+        self._task = asyncio.create_task(self._run_controller())
 
-    async def _run(self) -> None:
+    async def _run_controller(self) -> None:
         # A restart takes seconds, during which the controller's output must still be read.
         requests: list[asyncio.Task[None]] = []
         try:
@@ -74,7 +74,9 @@ class BeamNodes:
             async for raw in self._process.stdout:
                 match raw.decode(errors="replace").split():
                     case ["launcher", order, *arguments]:
-                        requests.append(asyncio.create_task(self._serve(order, arguments)))
+                        requests.append(
+                            asyncio.create_task(self._handle_controller_request(order, arguments))
+                        )
                     case words if words:
                         self._on_line(" ".join(words))
                     case _:
@@ -87,16 +89,16 @@ class BeamNodes:
             await asyncio.gather(*requests, return_exceptions=True)
         self._on_line(ENDED)
 
-    async def _serve(self, order: str, arguments: list[str]) -> None:
+    async def _handle_controller_request(self, command: str, arguments: list[str]) -> None:
         """Inject a fault or replace all nodes for the controller, and send it `ok` or the error."""
         lab = self._lab
         try:
-            if order == "replace":
+            if command == "replace":
                 lab.beam = replace(lab.beam, erl_flags=KERNEL_FLAGS[arguments[0]])
                 await asyncio.gather(*map(lab.kill, filter(lab.is_running, lab.nodes.names())))
                 await asyncio.gather(*map(lab.restart, lab.nodes.names()))
             else:
-                await lab.inject(ORDERS[order], *map(NodeId, arguments))
+                await lab.inject(ORDERS[command], *map(NodeId, arguments))
         except (LabError, OSError) as error:
             self.send_command(["launched", *str(error).split()])
         else:
@@ -107,7 +109,7 @@ class BeamNodes:
         assert self._process.stdin is not None
         self._process.stdin.write((" ".join(command) + "\n").encode())
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Kill the controller and the nodes, and remove their temporary files."""
         if self._task is not None:
             self._task.cancel()

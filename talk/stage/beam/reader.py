@@ -21,7 +21,7 @@ from cluster.values.evidence import Evidence
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from cluster.values.rooms import Token
 from cluster.values.snapshot import EngineInfo
-from talk.pictures.beam import BeamResult, DownNotice
+from talk.pictures.beam import BeamStatus, DetectionDelay
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import LoggedFact, Poll, PolledNode
 from tui.sources.poll_facts import PollDiffer
@@ -54,7 +54,7 @@ class BeamOutputParser:
     """
 
     def __init__(self) -> None:
-        self.result = BeamResult("starting")
+        self.result = BeamStatus("starting")
         self.last = ""
         """Description of the last command's progress or result."""
         self._differ = PollDiffer(1)
@@ -88,7 +88,7 @@ class BeamOutputParser:
             self._count_summaries.clear()
         self.last = _PROGRESS.get(command[0], "").format(*command[1:])
         if command[0] in (*_SPLITTING, *_ENDING_SPLIT):
-            return self._replace_split(command, at_us)
+            return self._update_netsplit(command, at_us)
         if command[0] in RECOVERING:
             self._faults.pop(NodeId(command[1]), None)
         if command[0] not in (*SILENCING, *RECOVERING):
@@ -102,12 +102,12 @@ class BeamOutputParser:
         if command[0] == "kill":
             self._orphans.update(self._rooms_by_node.pop(name, ()))
             self._links.pop(name, None)
-        return [self._process_fact(name, state, at_us)]
+        return [self._process_state_fact(name, state, at_us)]
 
-    def _process_fact(self, name: NodeId, state: ProcessState, at_us: int) -> Fact:
-        return self._fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))
+    def _process_state_fact(self, name: NodeId, state: ProcessState, at_us: int) -> Fact:
+        return self._create_fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))
 
-    def _replace_split(self, command: tuple[str, ...], at_us: int) -> list[Fact]:
+    def _update_netsplit(self, command: tuple[str, ...], at_us: int) -> list[Fact]:
         """End the current netsplit, and begin another if the command injects one."""
         old, self._split = self._split, None
         healed = FaultHealed(old.kind, old.subject, old.peers) if old else None
@@ -115,7 +115,7 @@ class BeamOutputParser:
             side = command[1].split(",")
             others = sorted({*self._links, *self._faults}.difference(side))
             self._split = FaultInjected("partition", NodeId(side[0]), tuple(others))
-        return [self._fact(LAB, at_us, change) for change in (healed, self._split) if change]
+        return [self._create_fact(LAB, at_us, change) for change in (healed, self._split) if change]
 
     def on_line(self, line: str, at_us: int) -> list[Fact]:
         """Parse one line of the nodes' output, and return the resulting facts."""
@@ -133,18 +133,18 @@ class BeamOutputParser:
             case "counted", [room, given, left]:
                 self._count_summaries[room] = f"{room} kept {left} of {given}"
                 self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
-                return [self._fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
+                return [self._create_fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
             case "load", [*totals]:
-                return [self._on_load_reported([int(total) for total in totals], at_us)]
+                return [self._workload_totals_fact([int(total) for total in totals], at_us)]
             case "did" | "cannot", [command, *names] if command.rstrip(":") in _PROGRESS:
                 self.last = ""
                 if (keyword, command) == ("did", "restart"):
-                    return [self._process_fact(NodeId(names[0]), "running", at_us)]
+                    return [self._process_state_fact(NodeId(names[0]), "running", at_us)]
             case _:
                 pass
         return []
 
-    def _on_load_reported(self, totals: list[int], at_us: int) -> Fact:
+    def _workload_totals_fact(self, totals: list[int], at_us: int) -> Fact:
         """Convert the players' totals. A failed request might have been applied."""
         acknowledged, failed, lost, audited, audits = totals
         successes = acknowledged - self._load.acknowledged
@@ -153,7 +153,7 @@ class BeamOutputParser:
         self._load = WorkloadCounted(
             acknowledged, failed, 0, lost, audited, interval_us, attempts, successes, audits=audits
         )
-        return self._fact(LAB, at_us, self._load)
+        return self._create_fact(LAB, at_us, self._load)
 
     def poll(self, at_us: int) -> list[Fact]:
         """Return the events that are due at time `at_us` even though the nodes printed nothing.
@@ -196,7 +196,7 @@ class BeamOutputParser:
             return
         known = not any(name in seen.nodes for seen in running.values())
         after_s = (at_us - self._fault_times[name]) / 1e6
-        notice = DownNotice(name, tuple(sorted(running)), after_s, known)
+        notice = DetectionDelay(name, tuple(sorted(running)), after_s, known)
         if fault == "kill":
             self.result = replace(self.result, state="killed", kill=notice)
         else:
@@ -249,14 +249,16 @@ class BeamOutputParser:
     ) -> Fact:
         self._token += 1
         token = Token(self._token, name, 1)
-        return self._fact(name, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us))
+        return self._create_fact(
+            name, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us)
+        )
 
     def _room_exited_fact(
         self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at_us: int
     ) -> Fact:
-        return self._fact(name, at_us, RoomExited(room, Token(self._token, name, 1), reason))
+        return self._create_fact(name, at_us, RoomExited(room, Token(self._token, name, 1), reason))
 
-    def _fact(self, node: NodeId, at_us: int, payload: Payload) -> Fact:
-        fact = self._differ.logged(LoggedFact(at_us, node, payload, "polled"))
+    def _create_fact(self, node: NodeId, at_us: int, payload: Payload) -> Fact:
+        fact = self._differ.fact_from_log(LoggedFact(at_us, node, payload, "polled"))
         assert fact is not None, "the differ can discard only suspicion facts"
         return replace(fact, node=node)  # Restore the launcher's name, which the differ sanitized.

@@ -43,7 +43,7 @@ FINAL_COMMANDS: Final = (  # verbatim
 )
 
 
-async def record_erlang_session(*, final: bool = False) -> None:
+async def record_erlang_session(*, final_design: bool = False) -> None:
     """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
@@ -60,12 +60,12 @@ async def record_erlang_session(*, final: bool = False) -> None:
             print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
 
     up, done = asyncio.Event(), asyncio.Event()
-    nodes = BeamNodes(on_output_line, final=final)
+    nodes = BeamNodes(on_output_line, final_design=final_design)
     try:
         await nodes.start()
         await up.wait()
         await asyncio.sleep(1)
-        for seconds, command in FINAL_COMMANDS if final else RECORDED_COMMANDS:
+        for seconds, command in FINAL_COMMANDS if final_design else RECORDED_COMMANDS:
             print(f"> {command}", flush=True)  # noqa: T201
             began = time_ns()
             done.clear()
@@ -73,4 +73,4 @@ async def record_erlang_session(*, final: bool = False) -> None:
             await done.wait()
             await asyncio.sleep(seconds)
     finally:
-        await nodes.end()
+        await nodes.stop()

@@ -52,8 +52,8 @@ class BeamSlideController:
         """The latest task of each cluster, which runs after that cluster's previous task."""
         self.use_deck(deck, -1)
 
-    def use_deck(self, deck: Deck, current: int) -> None:
-        """Find the slides that use the BEAM nodes. `current` is the index of the current slide."""
+    def use_deck(self, deck: Deck, slide_index: int) -> None:
+        """Find the slides that use the BEAM nodes. `slide_index` is the index of the current slide."""
         commands = [
             {act.args[0] for act in slide_actions(slide) if act.verb == BEAM}
             for slide in deck.slides
@@ -65,7 +65,7 @@ class BeamSlideController:
             if not each.isdisjoint(BEAM_FINAL_ACTS)
         }
         """For the index of each slide that uses the final design, whether it needs new nodes."""
-        self._comparing = [_shows_comparison(slide) for slide in deck.slides]
+        self._comparing = [_shows_detection_times(slide) for slide in deck.slides]
         self._timing = [c and not a for c, a in zip(self._comparing, self._acting, strict=True)]
         """For each slide, whether it shows the comparison without injecting its own faults."""
         self._used = [
@@ -78,12 +78,12 @@ class BeamSlideController:
             place for place, slide in enumerate(deck.slides) if is_in_main_sequence(slide)
         )
         self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
-        self._place = current
+        self._place = slide_index
 
     def enter_slide(self, slide_index: int) -> None:
         """Prepare the BEAM nodes for the slide at index `slide_index`."""
         is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
-        self._prepare_final_design(slide_index)
+        self._prepare_final_demo_nodes(slide_index)
         upcoming = slice(slide_index, slide_index + 1 + AHEAD)
         if slide_index in self._final_slides:
             self.cluster = self._final
@@ -93,7 +93,7 @@ class BeamSlideController:
         elif self._timing[slide_index]:
             self.cluster = self._timed
             if not self._compared or is_restart:
-                self._prepare_comparison()
+                self._prepare_detection_demo()
                 self._compared, self._is_comparison_prepared = True, False
                 self._timed.is_awaited = True
                 self._enqueue_task(self._timed, self._pause_node)
@@ -104,14 +104,14 @@ class BeamSlideController:
             if any(self._used[upcoming]):
                 self._earlier.start_in_background()
         if not self._compared and any(self._timing[upcoming]):
-            self._prepare_comparison()
+            self._prepare_detection_demo()
 
-    def _prepare_comparison(self) -> None:
+    def _prepare_detection_demo(self) -> None:
         if not self._is_comparison_prepared:
             self._is_comparison_prepared = True
             self._enqueue_task(self._timed, self._connect_and_kill_node)
 
-    def _prepare_final_design(self, slide_index: int) -> None:
+    def _prepare_final_demo_nodes(self, slide_index: int) -> None:
         """Start, reset or stop the nodes of the final design, depending on the slide."""
         slides = self._final_slides
         upcoming = range(slide_index, slide_index + 1 + AHEAD)
@@ -127,19 +127,19 @@ class BeamSlideController:
         """
         if not self._place >= 0 or self._comparing[self._place]:
             return ""
-        result = self.cluster.result
+        result = self.cluster.status
         text = ""
         if self._acting[self._place]:
-            text = STARTING_TEXT if result.state in STARTING else self.cluster.last
+            text = STARTING_TEXT if result.state in STARTING else self.cluster.last_command_status
         elif self._compared and self._place < self._last and result.stop is not None:
             still = "still connected" if not result.stop.known else "now disconnected"
             text = f"real Erlang node frozen: {result.stop.after_s:.0f} s, {still}"
         return f"{text} (recorded)" if text and result.recorded else text
 
-    async def perform(self, command: tuple[str, ...]) -> None:
+    async def run_command(self, command: tuple[str, ...]) -> None:
         """Run a command after the nodes are prepared for the slide. Raise `BeamError` on failure."""
         await self.wait_until_prepared()
-        await self.cluster.perform(command)
+        await self.cluster.run_command(command)
 
     async def wait_until_prepared(self) -> None:
         """Wait until the nodes are prepared for the current slide."""
@@ -148,17 +148,17 @@ class BeamSlideController:
 
     async def _connect_and_kill_node(self) -> None:
         await self._timed.reset_nodes()
-        await self._timed.perform(("link",), is_prefetch=not self._compared)
-        await self._timed.perform(("kill", "n3"))
+        await self._timed.run_command(("link",), is_prefetch=not self._compared)
+        await self._timed.run_command(("kill", "n3"))
         await self._timed.wait_for_failure_detection()
 
     async def _pause_node(self) -> None:
-        await self._timed.perform(("pause", "n2"))
-        self._timed.pass_time(SEEN_US)
+        await self._timed.run_command(("pause", "n2"))
+        self._timed.advance_clock(SEEN_US)
 
     async def _skip_to_pause_detection(self) -> None:
         """Advance the virtual clock until the other nodes consider the paused node disconnected."""
-        self._timed.pass_time(ENDS_US)
+        self._timed.advance_clock(ENDS_US)
 
     def _enqueue_task(self, cluster: BeamCluster, work: Callable[[], Awaitable[None]]) -> None:
         """Run `work` after the cluster's previous task. Store any error for the diagram to display."""
@@ -181,5 +181,5 @@ class BeamSlideController:
         await asyncio.gather(self._earlier.stop(), self._timed.stop(), self._final.stop())
 
 
-def _shows_comparison(slide: Slide) -> bool:
+def _shows_detection_times(slide: Slide) -> bool:
     return any(live.kind == BEAM and not live.subject for live in diagrams_of(slide))

@@ -18,7 +18,7 @@ from talk.stage.layout.lines import Line, Span, blank_lines, centred, draw_lines
 from talk.stage.layout.results import claim_bars, lay_out_caption, lay_out_claims
 from talk.stage.layout.scene import StageScene
 from talk.stage.layout.text import lay_out_blocks, lay_out_columns
-from tui.draw.frame import Frame, Ink
+from tui.draw.frame import CellStyle, Frame
 from tui.draw.panel import Box
 
 AIR_MAX: Final = 2
@@ -67,7 +67,9 @@ def _with_code_if_it_fits(stage: StageScene, box: Box) -> StageScene:
     would leave too few rows for the diagram, return `stage` unchanged.
     """
     live = stage.live
-    if live is None or not (stage.slide.alternates_code and stage.slide.shows_code_before(live)):
+    if live is None or not (
+        stage.slide.alternates_code_and_diagram and stage.slide.shows_code_before(live)
+    ):
         return stage
     together = replace(stage, keeps_code=True)
     results = [*lay_out_caption(stage, box.width), *lay_out_claims(stage, box.width)]
@@ -75,12 +77,12 @@ def _with_code_if_it_fits(stage: StageScene, box: Box) -> StageScene:
     return together if rows >= ROWS_BELOW_CODE.get(live.kind, PICTURE_ROOMY + 2) else stage
 
 
-def _main_blocks(stage: StageScene) -> list[Block]:
+def _non_footnote_blocks(stage: StageScene) -> list[Block]:
     return [block for block in stage.blocks if not block.footnote]
 
 
 def _lay_out_slide_text(stage: StageScene, width: int, spacing: int = 0) -> list[Line]:
-    blocks = _main_blocks(stage)
+    blocks = _non_footnote_blocks(stage)
     return lay_out_columns(blocks, stage.slide.columns, stage.step, width, spacing=spacing)
 
 
@@ -114,13 +116,13 @@ def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
 def _lay_out_heading(frame: Frame, stage: StageScene, width: int, height: int) -> list[Line]:
     """Lay out the title of a centred slide. The deck's title slide uses block letters if they fit."""
     slide = stage.slide
-    subtitle = centred(wrap([[(slide.subtitle, "")]], width, Ink("accent", bold=True)), width)
+    subtitle = centred(wrap([[(slide.subtitle, "")]], width, CellStyle("accent", bold=True)), width)
     may_enlarge = slide.number == 1 and stage.block_letters and stage.scene.glyphs != "ascii"
     title = (
         _lay_out_large_title(slide.title, width, height - len(subtitle) - 2) if may_enlarge else []
     )
     if title:
-        frame.add_large_text(slide.title)
+        frame.add_alt_text(slide.title)
     return _join_sections(
         title or centred(wrap([[(slide.title, "strong")]], width), width), subtitle
     )
@@ -145,7 +147,7 @@ def _lay_out_large_title(title: str, width: int, height: int) -> list[Line]:
         plain_rows = sum(len(lines) + 1 for lines in (opening, closing) if lines)
         rows = render_large_text(" ".join(words[start:end]), width, height - plain_rows)
         if rows is not None:
-            letters = [[Span(row, Ink("title"))] for row in rows]
+            letters = [[Span(row, CellStyle("title"))] for row in rows]
             return centred(_join_sections(opening, letters, closing), width)
     return []
 
@@ -167,9 +169,9 @@ def _paint_side_by_side(frame: Frame, stage: StageScene, diagram: Diagram, box: 
     width = left.width - 2
     results = _join_sections(
         lay_out_claims(stage, width, stacked=True),
-        lay_out_caption(stage, width, limit=4, centre=False),
+        lay_out_caption(stage, width, max_lines=4, centre=False),
     )
-    text = lay_out_blocks(_main_blocks(stage), stage.step, width, centre=False)
+    text = lay_out_blocks(_non_footnote_blocks(stage), stage.step, width, centre=False)
     text = text[: max(0, box.height - len(results) - 1)]
     _draw_in_middle(frame, _join_sections(text, results, gap=2 if box.height >= 24 else 1), left)
     _paint_diagram(frame, stage, diagram, right)

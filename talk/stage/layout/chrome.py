@@ -6,11 +6,11 @@ from typing import Final
 
 from talk.deck.model import Slide
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL
-from talk.pictures.tiles import has_half_blocks, paint_centred
+from talk.pictures.tiles import paint_centred, supports_half_blocks
 from talk.stage.layout.scene import StageScene
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, NextColumn, NextRow
 from tui.draw.panel import Box, fit
-from tui.view.format import elapsed
+from tui.view.format import format_stopwatch
 from tui.view.text_width import text_width
 
 LEFT: Final = 3
@@ -22,10 +22,10 @@ ROOMY: Final = 28
 _SOURCE_FILLS: Final = {MODEL_LABEL: "accent", BEAM_LABEL: "gossip"}
 
 
-def paint_title(frame: Frame, stage: StageScene, title: str, subtitle: str = "") -> int:
+def paint_title(frame: Frame, stage: StageScene, title: str, subtitle: str = "") -> NextRow:
     """Draw the title bar, and return the first row below it."""
     box = Box(LEFT, 0, frame.width - 2 * LEFT, 3 if subtitle else 2)
-    fill = "bar.bg" if has_half_blocks(stage.scene) else ""
+    fill = "bar.bg" if supports_half_blocks(stage.scene) else ""
     for y in range(box.height):
         frame.text(0, y, " " * frame.width, bg=fill)
     paint_centred(frame, box, 1, title, "title", bg=fill, bold=True)
@@ -41,13 +41,13 @@ def paint_title(frame: Frame, stage: StageScene, title: str, subtitle: str = "")
     return box.bottom + 1
 
 
-def slide_position(slide: Slide, total: int) -> str:
-    """Return the label that shows the audience a slide's position in the deck. `total` is the
+def format_slide_position(slide: Slide, slide_count: int) -> str:
+    """Return the label that shows the audience a slide's position in the deck. `slide_count` is the
     number of slides in the main sequence.
     """
     if slide.question:
         return f"question {slide.question}"
-    return "appendix" if slide.appendix else f"{slide.number} / {total}"
+    return "appendix" if slide.appendix else f"{slide.number} / {slide_count}"
 
 
 def paint_footer(frame: Frame, stage: StageScene) -> None:
@@ -60,14 +60,16 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
     if stage.beam_status:
         note = f" {fit(stage.beam_status, rule.width - 4)} "
         paint_centred(frame, rule, rule.y, note, "gossip", bold=True)
-    position = f"{slide_position(stage.slide, stage.total)}   {elapsed(stage.elapsed_s)}"
+    position = (
+        f"{format_slide_position(stage.slide, stage.total)}   {format_stopwatch(stage.elapsed_s)}"
+    )
     urgent = stage.typed or stage.notice or stage.preparing
     source_end = _paint_data_source_label(frame, stage, y, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
     if urgent and text_width(urgent) > middle.width:  # A long notice replaces the position.
         middle = middle._replace(width=right - middle.x)
     else:
-        frame.right(right, y, position, "muted")
+        frame.text_right(right, y, position, "muted")
     text = urgent or _progress_dots(stage, middle.width)
     if middle.width > 12 and text:
         x = (frame.width - text_width(text)) // 2
@@ -75,7 +77,7 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
         frame.text(x, y, fit(text, middle.width), "accent" if urgent else "muted")
 
 
-def _paint_data_source_label(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> int:
+def _paint_data_source_label(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> NextColumn:
     """Draw the label that names the source of the diagram's data, and return the next free column.
     If `brief` is set, omit the details of the source unless the source is a recording.
     """

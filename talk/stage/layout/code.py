@@ -7,7 +7,7 @@ from typing import Final
 from talk.deck.model import Block, line_text
 from talk.pictures.code import highlight_syntax
 from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, split_at_width
-from tui.draw.frame import Ink
+from tui.draw.frame import CellStyle
 from tui.view.text_width import text_width
 
 BACKGROUND: Final = "sheet.bg"
@@ -19,34 +19,38 @@ ROW_MIN: Final = 8
 """Smallest width to which code is wrapped."""
 
 
-def lay_out_code(block: Block, step: int, width: int, *, padded: bool = False) -> list[Line]:
-    """Lay out a code block as it appears at `step`. Set `padded` for a blank row above and below.
+def lay_out_code(block: Block, reveal_step: int, width: int, *, padded: bool = False) -> list[Line]:
+    """Lay out a code block as it appears at `reveal_step`. Set `padded` for a blank row above and below.
 
     Highlighted lines get a bar and a brighter background, and the other lines are dimmed.
     """
     source = highlight_syntax(tuple(map(line_text, block.lines)), block.language)
-    lines = [[Span(text, Ink(role)) for text, role in parts] for parts in source]
+    lines = [[Span(text, CellStyle(role)) for text, role in parts] for parts in source]
     gutter = len(str(len(lines))) + 1 if block.line_numbers else 0
     margin = 2 if block_width(lines) + gutter + 4 <= width else 1
     code_width = max(ROW_MIN, min(block_width(lines), width - gutter - 2 * margin))
-    emphasised = block.highlighted_lines(step)
+    emphasised = block.highlighted_lines(reveal_step)
     rows: list[Line] = []
     for number, line in enumerate(lines, 1):
         is_lit = emphasised is not None and number in emphasised
         is_dimmed = emphasised is not None and not is_lit
         background = HIGHLIGHT_BACKGROUND if is_lit else BACKGROUND
-        mark = Span((HIGHLIGHT_MARK if is_lit else "").ljust(margin), Ink("accent", background))
+        mark = Span(
+            (HIGHLIGHT_MARK if is_lit else "").ljust(margin), CellStyle("accent", background)
+        )
         for index, row in enumerate(_wrap_code(line, code_width)):
             label = f"{number} " if gutter and not index else ""
             spans = [
                 mark,
-                Span(label.rjust(gutter), Ink("title" if is_lit else "faint", background)),
+                Span(label.rjust(gutter), CellStyle("title" if is_lit else "faint", background)),
             ]
             for text, ink in row:
-                spans.append(Span(text, Ink("faint" if is_dimmed else ink.fg, background, is_lit)))
-            fill = Span(" " * (code_width - line_width(row) + margin), Ink(bg=background))
+                spans.append(
+                    Span(text, CellStyle("faint" if is_dimmed else ink.fg, background, is_lit))
+                )
+            fill = Span(" " * (code_width - line_width(row) + margin), CellStyle(bg=background))
             rows.append([*spans, fill])
-    padding = [[Span(" " * block_width(rows), Ink(bg=BACKGROUND))]] if padded else []
+    padding = [[Span(" " * block_width(rows), CellStyle(bg=BACKGROUND))]] if padded else []
     return [*padding, *rows, *padding]
 
 
@@ -62,5 +66,5 @@ def _wrap_code(line: Line, width: int) -> list[Line]:
         after_space = text_width(head[: head.rfind(" ") + 1])
         row, rest = split_at_width(line, after_space if after_space > width // 2 else width)
         rows.append(row)
-        line = [Span(indent + CONTINUATION, Ink("faint")), *rest]
+        line = [Span(indent + CONTINUATION, CellStyle("faint")), *rest]
     return [*rows, line]

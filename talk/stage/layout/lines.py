@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from talk.deck.model import Run, Style
-from tui.draw.frame import Frame, Ink, ink_index
+from talk.deck.model import Style, StyledRun
+from tui.draw.frame import CellStyle, Frame, NextRow, intern_style
 from tui.view.text_width import clip, text_width
 
 
@@ -14,19 +14,19 @@ class Span(NamedTuple):
     """A piece of text in one style."""
 
     text: str
-    ink: Ink = Ink()
+    ink: CellStyle = CellStyle()
 
 
 Line = list[Span]
-INKS: Final[dict[Style, Ink]] = {
-    "": Ink(),
-    "strong": Ink("title", bold=True),
-    "em": Ink("accent"),
-    "code": Ink("joining"),
-    "link": Ink("accent", mark="link"),
-    "strike": Ink("faint", mark="strike"),
-    "image": Ink("faint"),
-    "note": Ink("faint"),
+INKS: Final[dict[Style, CellStyle]] = {
+    "": CellStyle(),
+    "strong": CellStyle("title", bold=True),
+    "em": CellStyle("accent"),
+    "code": CellStyle("joining"),
+    "link": CellStyle("accent", mark="link"),
+    "strike": CellStyle("faint", mark="strike"),
+    "image": CellStyle("faint"),
+    "note": CellStyle("faint"),
 }
 WRAP_MIN: Final = 4
 """Smallest width to which text is wrapped."""
@@ -63,7 +63,9 @@ def centre_block(lines: Sequence[Line], width: int) -> list[Line]:
     return indented(lines, (width - block_width(lines)) // 2)
 
 
-def wrap(lines: Iterable[Sequence[Run]], width: int, base_style: Ink = INKS[""]) -> list[Line]:
+def wrap(
+    lines: Iterable[Sequence[StyledRun]], width: int, base_style: CellStyle = INKS[""]
+) -> list[Line]:
     """Wrap a paragraph at spaces. `base_style` is the style of text that has no style of its own.
 
     A word that is wider than `width` is broken, as is text in a script without spaces.
@@ -84,7 +86,9 @@ def wrap(lines: Iterable[Sequence[Run]], width: int, base_style: Ink = INKS[""])
     return [*wrapped, line] if line else wrapped
 
 
-def wrap_balanced(lines: Sequence[Sequence[Run]], width: int, base_style: Ink) -> list[Line]:
+def wrap_balanced(
+    lines: Sequence[Sequence[StyledRun]], width: int, base_style: CellStyle
+) -> list[Line]:
     """Wrap a short paragraph into lines of similar length. Prefer line breaks that follow
     punctuation.
     """
@@ -101,7 +105,7 @@ def wrap_balanced(lines: Sequence[Sequence[Run]], width: int, base_style: Ink) -
     return min([greedy, *(layout for layout in layouts if len(layout) == len(greedy))], key=cost)
 
 
-def _split_words(lines: Iterable[Sequence[Run]], base_style: Ink) -> list[Line]:
+def _split_words(lines: Iterable[Sequence[StyledRun]], base_style: CellStyle) -> list[Line]:
     """Split styled text at spaces. A word has several spans if the style changes within it."""
     words: list[Line] = []
     for runs in lines:
@@ -126,7 +130,7 @@ def split_at_width(line: Line, width: int) -> tuple[Line, Line]:
     return line, []
 
 
-def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) -> int:
+def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) -> NextRow:
     """Draw lines from row `y`, stopping before row `end_y`, and return the next free row."""
     visible = lines[: max(0, min(end_y, frame.height) - y)]
     for row, line in enumerate(visible, y):
@@ -134,5 +138,5 @@ def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) 
         for text, ink in line:
             start, column = column, frame.text(column, row, text, ink.fg, bg=ink.bg, bold=ink.bold)
             for cell in range(start, min(column, frame.width)) if ink.mark else ():
-                frame.inks[row][cell] = ink_index(ink)
+                frame.inks[row][cell] = intern_style(ink)
     return y + len(visible)

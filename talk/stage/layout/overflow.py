@@ -17,7 +17,7 @@ from talk.deck.lint import LintWarning
 from talk.deck.model import Block, Diagram, Say, Slide, diagrams_of, line_text
 from talk.stage.claims import ClaimResult
 from talk.stage.layout.code import CONTINUATION, HIGHLIGHT_MARK
-from talk.stage.layout.results import listed_claims
+from talk.stage.layout.results import claims_to_display
 from talk.stage.layout.scene import StageScene
 from tui.draw.frame import Frame
 from tui.scene import Scene
@@ -40,16 +40,18 @@ OverflowPart = tuple[int, str, list[str]]
 
 
 def find_overflow(
-    slide: Slide, parts: tuple[str, ...], paint: Callable[[StageScene, int, int], Frame]
+    slide: Slide, sections: tuple[str, ...], paint: Callable[[StageScene, int, int], Frame]
 ) -> Iterator[LintWarning]:
     """Yield a warning for any content of a slide that is cut off when `paint` draws the slide.
-    `parts` has the names of the deck's sections.
+    `sections` has the names of the deck's sections.
     """
     seen: set[tuple[int, str]] = set()
     for width, height in SIZES:
         for live, caption in _diagram_caption_pairs(slide):
-            stage = _fully_revealed_scene(slide, parts, live, caption)
-            for line, problem in _find_cut_off_text(stage, caption, paint(stage, width, height)):
+            stage = _fully_revealed_scene(slide, sections, live, caption)
+            for line, problem in _cut_off_lines_and_messages(
+                stage, caption, paint(stage, width, height)
+            ):
                 message = f"{problem} at {width}x{height}"
                 if (line, message) not in seen:
                     seen.add((line, message))
@@ -60,12 +62,12 @@ def _diagram_caption_pairs(slide: Slide) -> Iterator[tuple[Diagram | None, Say |
     """Return every combination of a slide's diagrams and captions, including combinations that never
     occur during the talk.
     """
-    no_diagram = (None,) if slide.alternates_code or not slide.diagrams else ()
+    no_diagram = (None,) if slide.alternates_code_and_diagram or not slide.diagrams else ()
     return product((*no_diagram, *diagrams_of(slide)), slide.cue_steps(Say) or (None,))
 
 
 def _fully_revealed_scene(
-    slide: Slide, parts: tuple[str, ...], diagram: Diagram | None, caption: Say | None
+    slide: Slide, sections: tuple[str, ...], diagram: Diagram | None, caption: Say | None
 ) -> StageScene:
     return StageScene(
         slide=slide,
@@ -79,12 +81,12 @@ def _fully_revealed_scene(
             for claim in slide.claims
             if not claim.pair
         ),
-        parts=parts,
+        parts=sections,
         block_letters=False,  # Block letters can't be searched.
     )
 
 
-def _find_cut_off_text(
+def _cut_off_lines_and_messages(
     stage: StageScene, caption: Say | None, frame: Frame
 ) -> Iterator[tuple[int, str]]:
     text = "\n".join(frame.lines()).replace(HIGHLIGHT_MARK, " ").replace(CONTINUATION, " ")
@@ -113,7 +115,7 @@ def _expected_text_parts(stage: StageScene, caption: Say | None) -> Iterator[Ove
     for block in stage.blocks if stage.live is None or stage.live.place != "whole" else ():
         kind = "item" if block.kind == "number" else block.kind
         yield block.line, f"this {kind}", _split_words(block_texts(block))
-    for result in listed_claims(stage):
+    for result in claims_to_display(stage):
         yield result.claim.line, "this claim", _split_words([result.text])
     if caption is not None:
         yield caption.line, "this caption", _split_words([caption.text])

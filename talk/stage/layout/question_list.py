@@ -34,13 +34,13 @@ def questions(deck: Deck) -> tuple[AudienceQuestion, ...]:
 
 def paint_question_list(
     questions: tuple[AudienceQuestion, ...],
-    selected: int,
+    selected_number: int,
     width: int,
     height: int,
     *,
-    mark: str = "▸",
+    cursor: str = "▸",
 ) -> Frame:
-    """Draw the list of audience questions, and highlight the question with the number `selected`.
+    """Draw the list of audience questions, and highlight the question with the number `selected_number`.
 
     The list is centred, and blank lines separate the questions if space allows. A long list uses
     several columns. If some questions still don't fit, the last row shows how many are omitted.
@@ -59,8 +59,8 @@ def paint_question_list(
         column, row = divmod(index, rows)
         x, y = left + column * column_width, top + row * pitch
         title = fit(question.title, column_width - TEXT - 2)
-        if question.number == selected:
-            text = f"{mark}{question.number:>3}  {title}  "
+        if question.number == selected_number:
+            text = f"{cursor}{question.number:>3}  {title}  "
             frame.text(x, y, text, "badge", bg="accent", bold=True)
         else:
             frame.text(x + 1, y, f"{question.number:>3}", "accent", bold=True)

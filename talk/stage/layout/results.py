@@ -5,11 +5,17 @@ from __future__ import annotations
 from typing import Final
 
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
-from talk.stage.claims import ClaimResult, format_measurement, format_short_value, mark_of, role_of
+from talk.stage.claims import (
+    ClaimResult,
+    format_measurement,
+    format_short_value,
+    status_style,
+    status_symbol,
+)
 from talk.stage.evidence import REPORTS
 from talk.stage.layout.lines import Line, Span, centred, indented, wrap
 from talk.stage.layout.scene import StageScene
-from tui.draw.frame import Ink
+from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
 from tui.view.text_width import pad_to_width, text_width
 
@@ -28,14 +34,14 @@ def shows_claims_as_bars(stage: StageScene) -> bool:
     return live is not None and live.kind == "bars" and "source" not in live.options
 
 
-def listed_claims(stage: StageScene) -> list[ClaimResult]:
+def claims_to_display(stage: StageScene) -> list[ClaimResult]:
     """Return the claims to list on the slide.
 
     If a diagram already shows a claim, as a bar or as the result of an experiment, the claim is
     listed only if it failed or its outcome is unknown. No claims are listed while the slide shows
     code in place of the diagram.
     """
-    if stage.live is None and stage.slide.alternates_code:
+    if stage.live is None and stage.slide.alternates_code_and_diagram:
         return []
     return [
         result
@@ -70,7 +76,7 @@ def lay_out_claims(
     The claims form a centred table. If `stacked` is set or the table doesn't fit, each value is
     placed below its claim instead.
     """
-    claims = listed_claims(stage)
+    claims = claims_to_display(stage)
     omitted = max(0, len(claims) - limit)
     if omitted:
         claims = sorted(claims, key=lambda result: _URGENCY[result.state])[:limit]
@@ -81,16 +87,16 @@ def lay_out_claims(
     value_column = max([VALUE_WIDTH, *map(text_width, values)])
     lines: list[Line] = []
     for result, value in zip(claims, values, strict=True):
-        ink = Ink(role_of(result), bold=True)
-        mark = Span(mark_of(result, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
+        ink = CellStyle(status_style(result), bold=True)
+        mark = Span(status_symbol(result, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
         if is_table:
-            text = Span(pad_to_width(result.text, text_column + 2), Ink("title"))
+            text = Span(pad_to_width(result.text, text_column + 2), CellStyle("title"))
             lines.append([mark, text, Span(value, ink)])
         else:
-            lines.append([mark, Span(fit(result.text, width - 2), Ink("title"))])
+            lines.append([mark, Span(fit(result.text, width - 2), CellStyle("title"))])
             lines.append([Span("  " + value, ink)])
     if omitted:
-        lines.append([Span(f"  and {omitted} more", Ink("muted"))])
+        lines.append([Span(f"  and {omitted} more", CellStyle("muted"))])
     table_width = text_column + 4 + value_column if is_table else text_column + 2
     return lines if stacked else indented(lines, (width - max(table_width, value_column + 2)) // 2)
 
@@ -121,16 +127,16 @@ def _should_hide_details(result: ClaimResult) -> bool:
 
 
 def lay_out_caption(
-    stage: StageScene, width: int, *, limit: int = CAPTION_MAX, centre: bool = True
+    stage: StageScene, width: int, *, max_lines: int = CAPTION_MAX, centre: bool = True
 ) -> list[Line]:
-    """Lay out the caption in quotation marks, in at most `limit` lines.
+    """Lay out the caption in quotation marks, in at most `max_lines` lines.
 
     If a scripted step is taking too long, a warning about that step replaces the caption.
     """
     if not stage.late and not stage.caption:
         return []
     text, role = (stage.late, "suspect") if stage.late else (f"“{stage.caption}”", "accent")
-    lines = wrap([[(" ".join(text.split()), "")]], width - 1, Ink(role))
-    if len(lines) > limit:
-        lines = [*lines[: limit - 1], [*lines[limit - 1], Span("…", Ink(role))]]
+    lines = wrap([[(" ".join(text.split()), "")]], width - 1, CellStyle(role))
+    if len(lines) > max_lines:
+        lines = [*lines[: max_lines - 1], [*lines[max_lines - 1], Span("…", CellStyle(role))]]
     return centred(lines, width) if centre else lines

@@ -73,6 +73,6 @@ class StageScene(Struct, frozen=True):
         """The slide's blocks to display. On a slide that alternates between code and diagrams, the
         code is omitted while a diagram is visible, unless `keeps_code` is set.
         """
-        if self.live is None or self.keeps_code or not self.slide.alternates_code:
+        if self.live is None or self.keeps_code or not self.slide.alternates_code_and_diagram:
             return self.slide.blocks
         return tuple(block for block in self.slide.blocks if block.kind != "code")

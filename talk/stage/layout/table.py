@@ -6,7 +6,7 @@ from typing import Final
 
 from talk.deck.model import Block
 from talk.stage.layout.lines import Line, Span, blank_lines, line_width, wrap
-from tui.draw.frame import Ink
+from tui.draw.frame import CellStyle
 from tui.view.text_width import text_width
 
 GAP_MIN: Final = 2
@@ -57,14 +57,14 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
                 line += _align_cell(content, widths[column], aligns[column])
             lines.append(line)
         if number == 0:
-            lines.append([Span("─" * min(width, line_width(lines[-1])), Ink("border"))])
+            lines.append([Span("─" * min(width, line_width(lines[-1])), CellStyle("border"))])
     return lines
 
 
-def _cell_style(role: str, row: int, column: int) -> Ink:
+def _cell_style(role: str, row: int, column: int) -> CellStyle:
     if row == 0:
-        return Ink(role or "accent", bold=True)
-    return Ink(role or ("title" if column == 0 else ""))
+        return CellStyle(role or "accent", bold=True)
+    return CellStyle(role or ("title" if column == 0 else ""))
 
 
 def _align_cell(content: Line, width: int, align: str) -> Line:

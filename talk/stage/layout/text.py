@@ -23,7 +23,7 @@ from talk.stage.layout.lines import (
     wrap_balanced,
 )
 from talk.stage.layout.table import do_or_dont_style, lay_out_table
-from tui.draw.frame import Ink
+from tui.draw.frame import CellStyle
 
 PROSE_MAX: Final = 90
 """Maximum length of a line of prose, in cells."""
@@ -35,27 +35,29 @@ _BOX_KINDS: Final = ("code", "table")
 
 
 def lay_out_blocks(
-    blocks: Sequence[Block], step: int, width: int, *, spacing: int = 0, centre: bool = True
+    blocks: Sequence[Block], reveal_step: int, width: int, *, spacing: int = 0, centre: bool = True
 ) -> list[Line]:
-    """Lay out blocks from top to bottom, as they appear at `step`.
+    """Lay out blocks from top to bottom, as they appear at `reveal_step`.
 
     By default, one blank line separates the blocks, except for consecutive list items. If `spacing`
     is positive, that many blank lines separate all blocks and table rows. If `centre` is set, code,
     tables and short paragraphs are centred, and all other text is aligned to a common left edge.
     """
-    laid_out = [_lay_out_block(block, step, width, spacing) for block in blocks]
+    laid_out = [_lay_out_block(block, reveal_step, width, spacing) for block in blocks]
     if centre:
-        laid_out = _centre(blocks, laid_out, width)
+        laid_out = _centre_blocks(blocks, laid_out, width)
     lines: list[Line] = []
     for index, (block, rows) in enumerate(zip(blocks, laid_out, strict=True)):
         if index:
             in_list = blocks[index - 1].kind in _LIST_KINDS and block.kind in _LIST_KINDS
             lines += blank_lines(max(spacing, 0 if in_list else 1))
-        lines += rows if block.step <= step else blank_lines(len(rows))
+        lines += rows if block.step <= reveal_step else blank_lines(len(rows))
     return lines
 
 
-def _centre(blocks: Sequence[Block], laid_out: list[list[Line]], width: int) -> list[list[Line]]:
+def _centre_blocks(
+    blocks: Sequence[Block], laid_out: list[list[Line]], width: int
+) -> list[list[Line]]:
     pairs = list(zip(blocks, laid_out, strict=True))
     prose = [(block, rows) for block, rows in pairs if block.kind not in _BOX_KINDS]
     is_short = all(
@@ -68,55 +70,65 @@ def _centre(blocks: Sequence[Block], laid_out: list[list[Line]], width: int) -> 
         if block.kind in _BOX_KINDS:
             result.append(centre_block(rows, width))
         elif is_short:
-            ink = _paragraph_ink(block)
+            ink = _paragraph_style(block)
             result.append(centred(wrap_balanced(block.lines, min(width, PROSE_MAX), ink), width))
         else:
             result.append(indented(rows, edge))
     return result
 
 
-def _paragraph_ink(block: Block) -> Ink:
+def _paragraph_style(block: Block) -> CellStyle:
     if block.kind == "heading" and block.lines:
         is_warning = line_text(block.lines[0]).startswith(("Don't ", "Don’t "))
-        return Ink("badge", "bad", bold=True) if is_warning else Ink("accent", bold=True)
-    return Ink("faint" if block.footnote else "")
+        return (
+            CellStyle("badge", "bad", bold=True) if is_warning else CellStyle("accent", bold=True)
+        )
+    return CellStyle("faint" if block.footnote else "")
 
 
-def _lay_out_block(block: Block, step: int, width: int, spacing: int) -> list[Line]:
+def _lay_out_block(block: Block, reveal_step: int, width: int, spacing: int) -> list[Line]:
     prose_width = min(width, PROSE_MAX)
     match block.kind:
         case "table":
             return lay_out_table(block, width, spacing)
         case "code":
-            return lay_out_code(block, step, width, padded=spacing > 0)
+            return lay_out_code(block, reveal_step, width, padded=spacing > 0)
         case "item" | "number":
             marker = f"{block.number}." if block.kind == "number" else "▸"
             prefix = f"{'   ' * block.depth}{marker:<2} "
             first, *rest = wrap(block.lines, prose_width - len(prefix)) or [[]]
-            return [[Span(prefix, Ink("accent", bold=True)), *first], *indented(rest, len(prefix))]
+            return [
+                [Span(prefix, CellStyle("accent", bold=True)), *first],
+                *indented(rest, len(prefix)),
+            ]
         case "quote":
-            lines = wrap(block.lines, prose_width - 3, Ink("muted"))
-            return [[Span("│  ", Ink("accent")), *line] for line in lines]
+            lines = wrap(block.lines, prose_width - 3, CellStyle("muted"))
+            return [[Span("│  ", CellStyle("accent")), *line] for line in lines]
         case "heading" | "text":
-            return wrap(block.lines, prose_width, _paragraph_ink(block))
+            return wrap(block.lines, prose_width, _paragraph_style(block))
 
 
 def lay_out_columns(
-    blocks: Sequence[Block], ratio: tuple[int, int], step: int, width: int, *, spacing: int = 0
+    blocks: Sequence[Block],
+    ratio: tuple[int, int],
+    reveal_step: int,
+    width: int,
+    *,
+    spacing: int = 0,
 ) -> list[Line]:
     """Lay out blocks in two columns whose relative widths are given by `ratio`. Blocks that belong
     to neither column use the full width, above or below the columns.
     """
     first = next((index for index, block in enumerate(blocks) if block.column), None)
     if first is None:
-        return lay_out_blocks(blocks, step, width, spacing=spacing)
+        return lay_out_blocks(blocks, reveal_step, width, spacing=spacing)
     left_width = (width - COLUMN_GAP) * ratio[0] // sum(ratio)
     widths = (left_width, width - COLUMN_GAP - left_width)
     columns = [[block for block in blocks if block.column == number] for number in (1, 2)]
     last_step = max(block.step for block in blocks)
     (left, left_used), (right, right_used) = (
         (
-            _lay_out_column(column, step, column_width, spacing),
+            _lay_out_column(column, reveal_step, column_width, spacing),
             block_width(_lay_out_column(column, last_step, column_width, spacing)),
         )
         for column, column_width in zip(columns, widths, strict=True)
@@ -128,16 +140,18 @@ def lay_out_columns(
     ]
     below = [block for block in blocks[first:] if not block.column]
     sections = (
-        lay_out_blocks(blocks[:first], step, width, spacing=spacing),
+        lay_out_blocks(blocks[:first], reveal_step, width, spacing=spacing),
         indented(rows, (width - left_used - gap - right_used) // 2),
-        lay_out_blocks(below, step, width, spacing=spacing),
+        lay_out_blocks(below, reveal_step, width, spacing=spacing),
     )
     return [line for section in sections if section for line in ([], *section)][1:]
 
 
-def _lay_out_column(blocks: Sequence[Block], step: int, width: int, spacing: int) -> list[Line]:
+def _lay_out_column(
+    blocks: Sequence[Block], reveal_step: int, width: int, spacing: int
+) -> list[Line]:
     """Lay out one column. A column whose heading is "Don't" is red, and one with "Do" is green."""
-    lines = lay_out_blocks(blocks, step, width, spacing=spacing, centre=False)
+    lines = lay_out_blocks(blocks, reveal_step, width, spacing=spacing, centre=False)
     role = do_or_dont_style(line_text(blocks[0].lines[0])) if blocks and blocks[0].lines else ""
     if not role:
         return lines

@@ -10,14 +10,14 @@ import pytest
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
-from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 
-HURTING: tuple[FaultOrder, ...] = ("isolate", "isolate", "partition", "pause", "kill")
-MENDING: tuple[FaultOrder, ...] = ("undo", "undo", "heal", "resume", "start")
+HURTING: tuple[FaultCommand, ...] = ("isolate", "isolate", "partition", "pause", "kill")
+MENDING: tuple[FaultCommand, ...] = ("undo", "undo", "heal", "resume", "start")
 
 
 @pytest.mark.slow
@@ -32,7 +32,7 @@ def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = session.handle_command(Play(at, 10_000_000))
+            answer = session.handle_command(AdvanceTime(at, 10_000_000))
             behind = answer.behind
             for fact in answer.facts:
                 log = update_incident_log(log, fact)

@@ -27,7 +27,7 @@ from tests.analysis.linearizability.every_order import has_an_order
 
 
 def check_history(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:
-    return check_key_linearizable("k", list(story(*operations)), complete=complete)
+    return check_key_linearizable("k", list(story(*operations)), has_all_writes=complete)
 
 
 def anomaly(*operations: ClientOperation) -> tuple[str, list[int]]:

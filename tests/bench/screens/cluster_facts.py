@@ -6,7 +6,13 @@ from __future__ import annotations
 
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchOrder, WatchResponse
+from cluster.sim.interactive.commands import (
+    AdvanceTime,
+    ManualFault,
+    Setup,
+    SimCommand,
+    SimResponse,
+)
 from cluster.sim.interactive.session import WatchSession
 
 WARM_UP_US = 8 * SECOND
@@ -26,17 +32,17 @@ def simulate(
     before: list[Fact] = []
     after: list[Fact] = []
 
-    def ask(order: WatchOrder) -> WatchResponse:
+    def ask(order: SimCommand) -> SimResponse:
         answer = session.handle_command(order)
         (before if answer.now - began <= WARM_UP_US else after).extend(answer.facts)
         return answer
 
-    now = began = session.handle_command(Play(0, 0)).now
+    now = began = session.handle_command(AdvanceTime(0, 0)).now
     down = False
     while len(after) < facts_min:
         in_round = (now - began - WARM_UP_US) % ROUND_US if now - began > WARM_UP_US else 0
         if failures and down != (2 * SECOND < in_round <= 6 * SECOND):
             ask(ManualFault("start" if down else "kill", "n4"))
             down = not down
-        now = ask(Play(now + SECOND // 10, 10 * SECOND)).now
+        now = ask(AdvanceTime(now + SECOND // 10, 10 * SECOND)).now
     return before, after

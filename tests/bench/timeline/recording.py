@@ -38,17 +38,17 @@ def write(path: Path, minutes: int) -> dict[str, float]:
     with Recorder(path, "bench", 0) as recorder:
         for number, batch in enumerate(rounds(minutes * 60)):
             if batch:
-                recorder.observe(batch, batch[-1].at)
+                recorder.record_facts(batch, batch[-1].at)
             if number == 3_000:
                 before = resident_mb()
         grown = resident_mb() - before
     spent = process_time() - began
     return {
-        "facts": recorder.facts,
-        "us_per_fact": round(spent / recorder.facts * 1e6, 1),
+        "facts": recorder.fact_count,
+        "us_per_fact": round(spent / recorder.fact_count * 1e6, 1),
         "memory_grew_mb": round(grown, 1),
         "file_mb": round(path.stat().st_size / 1e6, 1),
-        "bytes_per_fact": round(path.stat().st_size / recorder.facts, 1),
+        "bytes_per_fact": round(path.stat().st_size / recorder.fact_count, 1),
     }
 
 

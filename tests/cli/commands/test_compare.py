@@ -24,7 +24,7 @@ from cluster.experiments.compare.results import (
     comparison_violations,
 )
 from cluster.experiments.compare.simulated import compare_architectures
-from cluster.experiments.pairs.model import PAIRS, PairRecord
+from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.cli.commands import compare as word
 from tui.cli.commands.picture_export import export_comparisons
@@ -177,7 +177,7 @@ def test_table_fits_the_given_width(width: int) -> None:
 
 def test_strip_shows_a_single_failure_among_many_successes() -> None:
     found = compare_architectures("kill-master", 2, ("single",)).rows[0]
-    drawn = availability_chart(found.strip, 18_000_000, 18)
+    drawn = availability_chart(found.outcome_timeline, 18_000_000, 18)
     assert drawn[0] == drawn[-1] == "█"
     assert "×" in drawn
 
@@ -230,7 +230,7 @@ def test_a_pair_is_exported_with_every_step_claim_and_number(
     [said] = json.loads(capsys.readouterr().out)["pairs"]
     written = " ".join("".join(ElementTree.parse(file).getroot().itertext()).split())
     assert said["dont"] in written
-    record = convert(said, PairRecord)
+    record = convert(said, ExperimentRecord)
     rows = draw_full_experiment(PAIRS["two-masters"], record, 54).lines()
     drawn = " ".join(" ".join(rows).split())
     for text in (record.dont, record.do, *(step.text for step in record.steps)):

@@ -12,8 +12,13 @@ from cluster.config import DEMO
 from cluster.streams.pipeline import spec_error_message
 from cluster.values.pipelines import FlowSpec
 from tests.cli.scenarios import called, quiz, stage_reply
-from tui.cli.commands.flow import pipeline_request
-from tui.cli.text.flow import PipelineWatch, count_queued_items, merge_flows, stalled_pipelines
+from tui.cli.commands.flow import build_pipeline_request
+from tui.cli.text.flow import (
+    PipelineWatch,
+    count_queued_items,
+    merge_pipeline_reports,
+    stalled_pipelines,
+)
 
 
 def test_options_produce_a_valid_pipeline() -> None:
@@ -30,7 +35,7 @@ def test_options_produce_a_valid_pipeline() -> None:
 
 def test_last_stage_does_the_work_in_a_two_stage_pipeline() -> None:
     args = called("start", "quiz", "--on", "n1", "n2")
-    spec = msgspec.convert(pipeline_request(args), FlowSpec)
+    spec = msgspec.convert(build_pipeline_request(args), FlowSpec)
     assert spec_error_message(spec, DEMO.flow) == ""
     assert spec.stages[-1].cost_us == 5_000
 
@@ -49,7 +54,7 @@ def test_usage_error_prints_one_line(
 
 def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> None:
     spec = quiz("--max-demand", "100")
-    found = merge_flows({
+    found = merge_pipeline_reports({
         "n1": stage_reply(spec, "n1", 0, waiting=1_234, waited_us=2_000_000),
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100, left=200, p99_us=440_000),
         "n3": None,
@@ -72,16 +77,16 @@ def test_pipeline_is_stalled_by_a_missing_node_but_not_by_an_unstarted_stage() -
     spec = quiz()
     untold: dict[str, Any] = {"node": "n3", "flows": [], "stages": []}
     known = {"n1": stage_reply(spec, "n1", 0), "n2": stage_reply(spec, "n2", 1)}
-    found = merge_flows({**known, "n3": untold})
+    found = merge_pipeline_reports({**known, "n3": untold})
     assert stalled_pipelines(found) == []
-    assert stalled_pipelines(merge_flows({**known})) == ["quiz"]
+    assert stalled_pipelines(merge_pipeline_reports({**known})) == ["quiz"]
 
 
 def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
     spec = quiz("--way", "shed", "--lasting-s", "2")
 
     def ended(queued: int) -> dict[str, int] | None:
-        found = merge_flows({
+        found = merge_pipeline_reports({
             "n1": stage_reply(spec, "n1", 0, entered=2_000, left=2_000),
             "n2": stage_reply(spec, "n2", 1, queue=queued, entered=900, left=800, refused=1_100),
             "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
@@ -95,11 +100,15 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
     spec, watch = quiz("--way", "unbounded"), PipelineWatch()
     watch.record_and_format(
-        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),
+        merge_pipeline_reports(
+            {"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}
+        ),
         1_000_000,
     )
     lines = watch.record_and_format(
-        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}),
+        merge_pipeline_reports(
+            {"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}
+        ),
         2_000_000,
     )
     assert {"1,600", "200,000"} <= set(lines[2].split())
@@ -109,5 +118,5 @@ def test_two_polls_give_a_rate_and_the_queue_length() -> None:
 def test_a_stopped_pipeline_is_not_shown_as_running() -> None:
     answer = stage_reply(quiz(), "n1", 0)
     answer["flows"][0]["stopped"] = True
-    (line,) = PipelineWatch().record_and_format(merge_flows({"n1": answer}), 1)
-    assert [line] == PipelineWatch().record_and_format(merge_flows({}), 1)
+    (line,) = PipelineWatch().record_and_format(merge_pipeline_reports({"n1": answer}), 1)
+    assert [line] == PipelineWatch().record_and_format(merge_pipeline_reports({}), 1)

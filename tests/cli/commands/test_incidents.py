@@ -19,7 +19,7 @@ from cluster.values.members import NodeId
 from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
 from tui.cli.cluster_queries import FailureHistory
-from tui.cli.text.incidents import incidents, incidents_text
+from tui.cli.text.incidents import build_incidents_document, incidents_text
 from tui.cli.text.json_text import to_json
 
 COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
@@ -68,7 +68,10 @@ def test_closed_incident_reports_its_duration() -> None:
 
 def test_newest_incident_is_listed_last() -> None:
     facts = list(split_story())
-    began = [each.began for each in incidents(FailureHistory(facts, FIVE, [], {}), BACK).incidents]
+    began = [
+        each.began
+        for each in build_incidents_document(FailureHistory(facts, FIVE, [], {}), BACK).incidents
+    ]
     assert len(began) == 2
     assert began == sorted(began)
 
@@ -76,7 +79,7 @@ def test_newest_incident_is_listed_last() -> None:
 def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     n1, n4 = NodeId("n1"), NodeId("n4")
     facts = [f for f in paused_story() if f.node == n1]
-    report = incidents(FailureHistory(facts, [n1], [n4], {n1: 1_200}), QUIET)
+    report = build_incidents_document(FailureHistory(facts, [n1], [n4], {n1: 1_200}), QUIET)
     assert (report.silent, report.forgotten) == ([n4], {n1: 1_200})
     assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
 

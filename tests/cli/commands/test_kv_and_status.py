@@ -14,18 +14,18 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.api import http_client
-from cluster.api.routes_kv import parse_update
+from cluster.api.routes_kv import parse_crdt_update
 from cluster.values.members import NodeId
 from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import http_requests
 from tui.cli.argument_types import address
 from tui.cli.commands.kv import build_crdt_update_body
-from tui.cli.output import show, warn
+from tui.cli.output import print_result, warn
 from tui.cli.text.json_text import to_json
 from tui.cli.text.kv import KvResponse, kv_stderr_lines, kv_stdout_bytes
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.view.model import NodeView
 
 
@@ -84,7 +84,7 @@ def test_https_address_enables_tls(
 ) -> None:
     monkeypatch.setenv(http_client.TLS, "")
     assert address("https://127.0.0.1:7400") == "127.0.0.1:7400"
-    assert http_client.origin("a:1") == "https://a:1"
+    assert http_client.base_url("a:1") == "https://a:1"
 
 
 def test_value_gets_a_trailing_newline_only_on_a_terminal() -> None:
@@ -98,7 +98,7 @@ def test_control_characters_are_replaced_on_a_terminal(capsys: pytest.CaptureFix
     assert kv_stdout_bytes(result, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
     assert kv_stdout_bytes(result, for_terminal=False) == result.body
     warn("n1 refused: \x1b[2J")
-    show(["n1", "\x1b[2J"])
+    print_result(["n1", "\x1b[2J"])
     report = capsys.readouterr()
     assert "\x1b" not in report.out + report.err
     assert [note.split()[-1] for note in kv_stderr_lines(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
@@ -164,7 +164,7 @@ def test_numeric_arguments_are_encoded_as_the_api_expects(words: list[str], body
     called = update(*words)
     sent = build_crdt_update_body(masterless.parser(called, "masterless").parse_args(called))
     assert sent.decode() == body
-    assert parse_update(words[1], sent)
+    assert parse_crdt_update(words[1], sent)
 
 
 @pytest.mark.parametrize(
@@ -258,12 +258,12 @@ def test_status_json_reports_why_a_node_is_unreachable(
 
 
 def test_status_is_healthy_only_if_no_node_is_down() -> None:
-    assert status(view_at(QUIET), QUIET).fine
-    dead = status(view_at(DEAD), DEAD)
+    assert build_status(view_at(QUIET), QUIET).fine
+    dead = build_status(view_at(DEAD), DEAD)
     assert dead.agree
     assert not dead.fine
     removed = KILLED + 14 * SECOND
-    off = status(view_at(removed, removed_story), removed)
+    off = build_status(view_at(removed, removed_story), removed)
     assert not off.fine
     assert "n4" in off.verdict
 
@@ -272,12 +272,12 @@ def test_status_names_every_node_that_makes_it_unhealthy() -> None:
     """`status` must name an unreachable node even if no peer has a membership record of it."""
     view = view_at(QUIET)
     n9 = NodeId("n9")
-    report = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
+    report = build_status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
     assert report.agree
     assert not report.fine
     assert [reason.nodes for reason in report.reasons] == [[n9]]
     assert "n9" in report.verdict
-    assert status(view, QUIET).reasons == []
+    assert build_status(view, QUIET).reasons == []
 
 
 def test_missing_quorum_is_unhealthy_even_if_nodes_agree() -> None:
@@ -286,13 +286,13 @@ def test_missing_quorum_is_unhealthy_even_if_nodes_agree() -> None:
         name: replace(node, filling_partitions=tuple(range(64)) if name != "n1" else ())
         for name, node in view.nodes.items()
     }
-    result = status(replace(view, nodes=nodes), QUIET)
+    result = build_status(replace(view, nodes=nodes), QUIET)
     assert result.agree
     assert not result.fine
 
 
 def test_unreachable_node_has_null_statistics() -> None:
-    n4 = next(node for node in status(view_at(DEAD), DEAD).nodes if node.name == "n4")
+    n4 = next(node for node in build_status(view_at(DEAD), DEAD).nodes if node.name == "n4")
     assert (n4.keys, n4.hints, n4.filling, n4.faults) == (None, None, None, None)
     assert '"keys":null,"hints":null' in to_json(n4)
 
@@ -301,14 +301,14 @@ def test_active_faults_are_shown_and_are_informational() -> None:
     view = view_at(QUIET)
     n2 = NodeId("n2")
     faulty = replace(view.nodes[n2], faults=("cut from n1",))
-    result = status(replace(view, nodes={**view.nodes, n2: faulty}), QUIET)
+    result = build_status(replace(view, nodes={**view.nodes, n2: faulty}), QUIET)
     assert result.fine
     assert result.nodes[1].faults == ["cut from n1"]
     assert any(line.endswith(" n2: cut from n1") for line in status_text(result))
 
 
 def test_share_is_rounded_as_on_the_dashboard() -> None:
-    result = status(view_at(QUIET), QUIET)
+    result = build_status(view_at(QUIET), QUIET)
     node = replace(result.nodes[0], share=41 / 192)
     row = status_text(replace(result, nodes=[node]))[2]
     assert "21.4%" in row
@@ -320,7 +320,7 @@ def test_clock_skew_is_attributed_to_the_node_or_the_local_machine() -> None:
 
     def result(**ahead: int) -> str:
         nodes = {n: replace(row, clock_ahead_us=ahead.get(n, 0)) for n, row in view.nodes.items()}
-        report = status(replace(view, nodes=nodes), QUIET)
+        report = build_status(replace(view, nodes=nodes), QUIET)
         assert report.fine
         return report.verdict
 

@@ -74,7 +74,7 @@ async def test_room_feed_works_from_a_node_that_does_not_run_the_room(
             received = [first, await receive_event(socket), await receive_event(socket)]
             # After a live migration, the same subscriber receives events from the new node.
             async with HttpApiClient(Address(http_addresses[opened.json()["node"]])) as runner:
-                await runner.drain()
+                await runner.set_draining()
             async with asyncio.timeout(20):
                 while (moved := await scores(client)) == opened.json()["node"]:
                     pass
@@ -83,7 +83,7 @@ async def test_room_feed_works_from_a_node_that_does_not_run_the_room(
             await client.send("POST", "/rooms/watched", body=body(ask=after))
             received.append(await receive_event(socket))
             async with HttpApiClient(Address(http_addresses[opened.json()["node"]])) as runner:
-                await runner.drain(on=False)
+                await runner.set_draining(on=False)
     home = opened.json()["node"]
     assert [event["node"] for event in received] == [home, home, home, moved]
     events = [event["event"] for event in received]

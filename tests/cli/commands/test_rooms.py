@@ -20,12 +20,12 @@ from tui.cli.commands.rooms import ROOM_ENDS
 from tui.cli.text.json_text import to_json
 from tui.cli.text.rooms import (
     RoomReply,
+    build_rooms_report,
     explain_missing_rooms,
     find_duplicate_rooms,
     format_reply_outcome,
-    read_rooms,
+    parse_room_listing,
     reply_json,
-    rooms,
     rooms_text,
 )
 
@@ -69,7 +69,7 @@ def test_room_that_is_being_looked_up_is_not_counted() -> None:
 def test_transient_duplicate_is_not_reported() -> None:
     roll = describe_rooms(ClusterRooms((place("b", N1), place("b", N2)), ()))
     assert find_duplicate_rooms(roll) == ["b"]
-    assert rooms(roll, doubled=[]).fine
+    assert build_rooms_report(roll, known_duplicates=[]).fine
 
 
 def test_failed_rooms_are_listed() -> None:
@@ -131,14 +131,17 @@ def test_table_has_a_row_per_node_and_per_room() -> None:
 
 def test_node_filter_limits_the_list_but_not_the_health_check() -> None:
     roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
-    report = rooms(roll, node="n1")
+    report = build_rooms_report(roll, node="n1")
     assert [row.room for row in report.rooms] == ["a", "b"]
     assert (report.twice, report.names, len(report.nodes)) == (["b"], 2, 1)
 
 
 def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
     roll = describe_rooms(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
-    assert [(node.node, node.rooms) for node in rooms(roll).nodes] == [("n1", 1), ("n2", 0)]
+    assert [(node.node, node.rooms) for node in build_rooms_report(roll).nodes] == [
+        ("n1", 1),
+        ("n2", 0),
+    ]
     assert explain_missing_rooms(roll, "n2") == ""
     assert re.findall(r"n\d+", explain_missing_rooms(roll, "n99")) == ["n99", "n1", "n2"]
     assert re.findall(r"n\d+", explain_missing_rooms(roll, "n3")) == ["n3"]
@@ -172,7 +175,7 @@ def test_json_has_the_documented_keys() -> None:
 
 @pytest.mark.parametrize("body", [b"", b"{}", b"[]", b'{"rooms": [1]}', b"\xff"])
 def test_invalid_room_list_is_parsed_as_none(body: bytes) -> None:
-    assert read_rooms(body) is None
+    assert parse_room_listing(body) is None
 
 
 TOKEN = '{"number":3,"node":"n2","epoch":1}'

@@ -17,23 +17,23 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.sim.options import NAMES
 from cluster.sim.trial import (
-    Broken,
-    Result,
-    Shrink,
-    Sweep,
+    FailureShrinker,
+    InvariantViolation,
+    SeedSweep,
     Trial,
-    TrialOrder,
+    TrialResult,
+    TrialSpec,
     execute_trial_order,
     first_difference,
-    options_of,
+    options_from_spec,
 )
 from tests.message_data import extract_data
 from tui.cli.commands.sim import SCHEDULES
-from tui.cli.commands.sim_check import write_elle_histories
+from tui.cli.commands.sim_check import export_elle_and_describe
 from tui.cli.errors import CommandError
 
 ROOT = Path(__file__).parents[3]
-SHORT = TrialOrder(1, "kills", 3 * SECOND, nodes=3)
+SHORT = TrialSpec(1, "kills", 3 * SECOND, nodes=3)
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -48,9 +48,9 @@ def test_command_accepts_every_named_schedule() -> None:
 def test_full_disk_leaves_existing_history_files_intact(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    played = Trial(options_of(TrialOrder(1, "calm", 2 * SECOND, nodes=3)))
+    played = Trial(options_from_spec(TrialSpec(1, "calm", 2 * SECOND, nodes=3)))
     played.run()
-    write_elle_histories(str(tmp_path), played)
+    export_elle_and_describe(str(tmp_path), played)
     files = {path: path.write_text("an older history") for path in tmp_path.iterdir()}
     assert files
 
@@ -61,7 +61,7 @@ def test_full_disk_leaves_existing_history_files_intact(
     with monkeypatch.context() as patched:
         patched.setattr(Path, "write_text", full)
         with pytest.raises(CommandError, match=rf"{tmp_path}/.*: No space left"):
-            write_elle_histories(str(tmp_path), played)
+            export_elle_and_describe(str(tmp_path), played)
     assert {path.read_text() for path in tmp_path.iterdir()} == {"an older history"}
 
 
@@ -157,7 +157,7 @@ def test_wording_of_an_interrupted_sweep() -> None:
 
 @pytest.mark.slow
 def test_runs_are_identical_under_different_hash_seeds() -> None:
-    with Sweep(2, twice=True) as crew:
+    with SeedSweep(2, check_determinism=True) as crew:
         found = list(crew.run_all([SHORT, replace(SHORT, seed=2)]))
     assert [order.seed for order, _, _ in found] == [1, 2]
     assert [differ for _, _, differ in found] == [None, None]
@@ -174,7 +174,7 @@ def test_first_diverging_input_of_two_runs_is_reported() -> None:
     )
     other = replace(SHORT, seed=2)
 
-    def another(order: TrialOrder) -> object:
+    def another(order: TrialSpec) -> object:
         return execute_trial_order(replace(order, seed=2))
 
     differ = first_difference(
@@ -187,25 +187,25 @@ def test_first_diverging_input_of_two_runs_is_reported() -> None:
 
 @pytest.mark.slow
 def test_shrinking_keeps_only_the_episodes_that_cause_the_violation() -> None:
-    order = TrialOrder(4, "hell", 40 * SECOND, nodes=6)
+    order = TrialSpec(4, "hell", 40 * SECOND, nodes=6)
     whole = execute_trial_order(replace(order, duration_us=SECOND)).result
 
-    def run_it(tried: TrialOrder) -> Result:
+    def run_it(tried: TrialSpec) -> TrialResult:
         """Return a fake result that fails if the run includes faults 3 and 7 and lasts at least 10
         s.
         """
         only = tried.only if tried.only is not None else tuple(range(1, 31))
         broken = None
         if {3, 7} <= set(only) and tried.duration_us >= 10 * SECOND:
-            broken = Broken("survival", "gone", 10 * SECOND, ())
+            broken = InvariantViolation("survival", "gone", 10 * SECOND, ())
         episodes = tuple(replace(first_episode, number=number) for number in only)
         options = replace(whole.options, only=tried.only, duration_us=tried.duration_us)
         return replace(whole, options=options, episodes=episodes, broken=broken)
 
     first_episode = execute_trial_order(replace(order, duration_us=20 * SECOND)).result.episodes[0]
     tries: list[int] = []
-    search = Shrink(order, run_it(order), run_it, lambda count, _best: tries.append(count))
-    found, result = search.search()
+    search = FailureShrinker(order, run_it(order), run_it, lambda count, _best: tries.append(count))
+    found, result = search.find_smallest_failure()
     assert found.only == (3, 7)
     assert found.duration_us == 10 * SECOND
     assert result.broken is not None

@@ -15,13 +15,13 @@ from tests.world import World
 from tui.cli.text.partitions import (
     format_removal_preview,
     node_removal_preview,
-    plan_document,
+    plan_json,
     plan_rebalance,
     plan_text,
-    transfers,
+    transfers_json,
     transfers_text,
 )
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 
 N4, N5 = NodeId("n4"), NodeId("n5")
@@ -34,7 +34,7 @@ def test_transfers_report_source_bytes_rate_and_state() -> None:
     cancelled = running(world, "n4")[-1].partition
     world.call("n4", TransferCommand(cancelled, "cancel"))
     world.run(0.3)
-    found = transfers(view_of(world), world.now)
+    found = transfers_json(view_of(world), world.now)
     n4 = next(each for each in found if each["node"] == "n4")
     rows = {row["partition"]: row for row in n4["transfers"]}
     assert sorted(rows) == n4["partitions"]
@@ -60,7 +60,7 @@ def test_cancelled_transfer_is_not_reported_as_running() -> None:
     world.call("n4", TransferCommand(cancelled, "cancel"))
     world.run(0.3)
     result = "1 transfer to n4 was cancelled"
-    both = status(view_of(world), world.now).verdict
+    both = build_status(view_of(world), world.now).verdict
     assert "n4 is still receiving 3 partitions; " + result in both
     world.until(
         lambda: world.node("n4").transfers.incomplete_partitions() == (cancelled,),
@@ -68,16 +68,16 @@ def test_cancelled_transfer_is_not_reported_as_running() -> None:
         "all others to be filled",
     )
     view = view_of(world)
-    alone = status(view, world.now).verdict
+    alone = build_status(view, world.now).verdict
     assert result in alone
     assert "receiving" not in alone
     world.call("n4", TransferCommand(cancelled, "resume"))
-    assert "n4 is still receiving 1 partition" in status(view_of(world), world.now).verdict
+    assert "n4 is still receiving 1 partition" in build_status(view_of(world), world.now).verdict
 
 
 def test_a_drain_reports_its_progress() -> None:
     def drain() -> dict[str, Any]:
-        rows = transfers(view_of(world), world.now)
+        rows = transfers_json(view_of(world), world.now)
         return next(row["drain"] for row in rows if row["node"] == "n3")
 
     world = loaded(slow(), nodes=4)
@@ -107,15 +107,13 @@ def test_plan_predicts_the_moves_of_a_join() -> None:
     text = plan_text(found)
     assert "n4" in text[0]
     assert any(line.startswith("n4") for line in text)
-    assert {"joins", "drains", "moves", "shares", "keys", "short_after"} <= set(
-        plan_document(found)
-    )
+    assert {"joins", "drains", "moves", "shares", "keys", "short_after"} <= set(plan_json(found))
 
 
 def test_plan_warns_about_too_few_replicas_and_rejects_unknown_nodes() -> None:
     world = loaded(slow(0))
     plan = plan_rebalance(view_of(world), world.now, (), (NodeId("n3"),))
-    assert plan_document(plan)["short_after"] == 4
+    assert plan_json(plan)["short_after"] == 4
     with pytest.raises(PlanError, match=r"^n5 "):
         plan_rebalance(view_of(world), world.now, (), (N5,))
 
@@ -131,7 +129,7 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
         world.kill(name)
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 10)
     before = view_of(world)
-    assert not status(before, world.now).fine
+    assert not build_status(before, world.now).fine
     result = node_removal_preview(before, world.now, gone)
     ring = world.node("n1").placement.ring
     assert result["without_owner"] == [p for p, o in enumerate(ring.owners) if set(o) <= set(gone)]
@@ -144,7 +142,7 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     world.until(lambda: world.agreed() and not world.node("n3").transfers.receiving, 30)
     after = view_of(world)
     assert list(after.nodes) == ["n1", "n2", "n3"]
-    assert status(after, world.now).fine
+    assert build_status(after, world.now).fine
     world.run(9)
     live = fold(before, world.facts)
     assert list(live.nodes) == ["n1", "n2", "n3"]

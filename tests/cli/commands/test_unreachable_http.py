@@ -16,7 +16,7 @@ from tui.cli import cluster_queries
 from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.status.health.checks import api_failure_text
 from tui.status.health.verdict import verdict
 
@@ -29,7 +29,7 @@ def test_verdict_names_a_live_node_whose_http_api_fails(
     n2 = NodeId("n2")
     nodes = {**view.nodes, n2: replace(view.nodes[n2], window_fails=why)}
     failing = replace(view, nodes=nodes)
-    result = status(failing, QUIET)
+    result = build_status(failing, QUIET)
     assert not result.fine
     assert result.verdict.startswith("n2 ")
     assert api_failure_text(why) in result.verdict
@@ -37,7 +37,8 @@ def test_verdict_names_a_live_node_whose_http_api_fails(
     assert len(verdict(failing, QUIET).short) <= 78
     gone = replace(nodes[n2], process="gone")
     assert (
-        api_failure_text(why) not in status(replace(view, nodes={**nodes, n2: gone}), QUIET).verdict
+        api_failure_text(why)
+        not in build_status(replace(view, nodes={**nodes, n2: gone}), QUIET).verdict
     )
 
 
@@ -47,7 +48,7 @@ def test_dead_node_that_accepts_connections_is_reported_as_paused(
 ) -> None:
     view, n4 = view_at(DEAD), NodeId("n4")
     tried = replace(view.nodes[n4], window_fails=why)
-    report = status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
+    report = build_status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
     text = "\n".join(status_text(report))
     stuck = why == HANGS
     assert [node.name for node in report.nodes if node.stuck] == ([n4] if stuck else [])
@@ -100,7 +101,7 @@ def test_failing_http_api_is_retried_before_it_is_reported(
     assert {name: node.window_fails for name, node in view.nodes.items()} == {
         "n1": "", "n2": "", "n3": HANGS,
     }  # fmt: skip
-    assert ("member-away", ["n3"]) in [(r.word, r.nodes) for r in status(view, at).reasons]
+    assert ("member-away", ["n3"]) in [(r.word, r.nodes) for r in build_status(view, at).reasons]
     view, at = fetch_cluster_view(
         lambda at, *_: answer("127.0.0.1:1" if at == "127.0.0.1:9000" else at, patient=False),
         "127.0.0.1:9000", CommandError, lambda at, *_: answer(at, patient=True),

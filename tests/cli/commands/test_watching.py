@@ -12,7 +12,7 @@ from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli.commands import inspection
 from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
 from tui.cli.http_requests import FailoverAddresses
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 
 
 @pytest.fixture(autouse=True)
@@ -32,18 +32,18 @@ def test_watch_fails_over_when_the_specified_node_is_unreachable() -> None:
         return http_address
 
     watched.add(["n1", "n2", "", "n3"])
-    assert watched.poll(one) == "n1"
+    assert watched.query_with_failover(one) == "n1"
     up.remove("n1")
-    assert watched.poll(one) == "n2"
+    assert watched.query_with_failover(one) == "n2"
     asked.clear()
-    assert watched.poll(one) == "n2"
+    assert watched.query_with_failover(one) == "n2"
     assert asked == ["n2"], "a hung node is not retried on every poll"
     up.clear()
-    silent = watched.poll(one)
+    silent = watched.query_with_failover(one)
     assert isinstance(silent, CommandError)
     assert silent.code == EXIT_UNREACHABLE
     up.add("n1")
-    assert watched.poll(one) == "n1"
+    assert watched.query_with_failover(one) == "n1"
 
 
 def test_watch_continues_through_an_outage_until_ctrl_c(
@@ -67,16 +67,18 @@ def test_watch_continues_through_an_outage_until_ctrl_c(
     monkeypatch.setattr(inspection, "wait_a_second", wait)
     monkeypatch.setattr(FailoverAddresses, "add", lambda *_: None)
     with pytest.raises(KeyboardInterrupt):
-        inspection.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
+        inspection.status_command(
+            argparse.Namespace(address="n1", json=False, watch=True, wait=None)
+        )
     output = capsys.readouterr().out
-    assert status(view_at(QUIET), QUIET).verdict in output
+    assert build_status(view_at(QUIET), QUIET).verdict in output
     assert output.count("no node answers at n1") == 1
 
 
 def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[int, str, str]:
     """Run `status --wait`, and return its exit status, standard output and standard error."""
     args = argparse.Namespace(address="n1", json=False, watch=False, wait=within_s)
-    code = inspection.status(args)
+    code = inspection.status_command(args)
     output = capsys.readouterr()
     return code, output.out, output.err
 
@@ -127,7 +129,7 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
     code, output, meanwhile = waited(capsys)
     assert (code, next(views, None)) == (0, None)
-    assert output.startswith(status(quiet, quiet.at).verdict)
+    assert output.startswith(build_status(quiet, quiet.at).verdict)
     reasons = [line.partition(": ")[2] for line in meanwhile.splitlines()]
     assert reasons[0] == "no node answers at n1"
     assert "n4" in reasons[1]

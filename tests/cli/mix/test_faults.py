@@ -15,14 +15,14 @@ from cluster.values.findings import Finding
 from cluster.values.members import UNKNOWN_ADDRESS, MemberState, NodeId
 from cluster.values.observed import NamedProcess
 from tests.tui.story import START
-from tui.cli.commands.sim_recording import parse_fault, planned_faults
+from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
 from tui.cli.errors import CommandError
 from tui.cli.mix.timeline import Timeline, TimelineEvent
 from tui.engines.erlang.elixir.health.processes import describe_duplicates
 from tui.engines.erlang.elixir.state import ApplicationState
 from tui.engines.erlang.launched import LaunchedAdapter, with_fault_advice
 from tui.engines.poll import Poll, PolledNode, PolledState
-from tui.keys import start_target
+from tui.keys import node_to_restart
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
@@ -70,7 +70,7 @@ class Run:
             self.now += EVERY_US
             poll = Poll(self.now, EVERY_US, rows, silent, INFO, findings)
             poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES), **fields)
-            poll = with_fault_advice(poll, set(), has_cuts=len(sides) > 1)
+            poll = with_fault_advice(poll, set(), has_cut_links=len(sides) > 1)
             self.timeline.observe(self._differ.diff(poll), poll, self.now)
 
     def lab(self, payload: Payload) -> None:
@@ -200,19 +200,19 @@ def test_alarm_about_a_killed_node_lasts_until_the_node_responds() -> None:
 def test_failure_names_the_missing_process() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))
-    run.timeline.expect_current_processes(run.now)
+    run.timeline.record_expected_processes(run.now)
     run.poll()
-    assert ":invoices" in run.timeline.describe_obstacle()
+    assert ":invoices" in run.timeline.unsettled_reason()
 
 
 @pytest.mark.parametrize(("host", "outages"), [(C, [(C, 3.0)]), (A, [])])
 def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[object]) -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":cart", C),))
-    run.timeline.expect_current_processes(run.now)
+    run.timeline.record_expected_processes(run.now)
     run.poll(((A, B),))
     run.poll(processes=(NamedProcess(":global", ":cart", host),))
-    assert run.timeline.checked_names == 1
+    assert run.timeline.checked_name_count == 1
     assert [(each.last_node, each.seconds) for each in run.timeline.outages.values()] == outages
 
 
@@ -236,10 +236,10 @@ def test_node_that_left_is_neither_listed_nor_offered_for_a_start() -> None:
     run = Run()
     run.lab(ProcessObserved(C, "gone", 7, UNKNOWN_ADDRESS))
     run.poll(((A, B),), (), (NamedProcess(":global", ":scheduler", A),), MemberState.LEFT)
-    assert start_target(run.timeline.view, None) is None
+    assert node_to_restart(run.timeline.view, None) is None
     assert "│ n3" not in run.screen("rooms")
 
 
 def test_unknown_fault_gets_examples_instead_of_a_shortcut() -> None:
     with pytest.raises(CommandError, match="kill, start"):
-        parse_fault(planned_faults([["5", "explode", "n1"]], 10**9)[0], ["n1"])
+        parse_fault_and_args(parse_fault_plan([["5", "explode", "n1"]], 10**9)[0], ["n1"])

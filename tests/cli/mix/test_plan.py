@@ -11,13 +11,13 @@ from cluster.values.faults import Fault, supported_faults
 from cluster.values.members import NodeId
 from masterless import main
 from tests.cli.mix.projects import write_project
-from tui.cli.commands.sim_recording import parse_fault, planned_faults
+from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
 from tui.cli.errors import CommandError
-from tui.cli.mix.plan import requested_steps, standard_series
+from tui.cli.mix.plan import default_fault_steps, parse_fault_steps
 
 
 def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
-    steps = standard_series(BeamOptions(Path(), nodes=2, tick_s=None))
+    steps = default_fault_steps(BeamOptions(Path(), nodes=2, tick_s=None))
     assert [step.order for step in steps if not step.settles] == [
         "kill", "leave", "leave", "partition", "pause",
     ]  # fmt: skip
@@ -29,9 +29,9 @@ def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
 
 @pytest.mark.parametrize(("nodes", "minority"), [("ba", "b"), ("bca", "b"), ("caebd", "ca")])
 def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) -> None:
-    steps = standard_series(BeamOptions(Path(), nodes=len(nodes)))
+    steps = default_fault_steps(BeamOptions(Path(), nodes=len(nodes)))
     split = next(step for step in steps if step.order == "partition")
-    assert split.resolve_arguments(list(map(NodeId, nodes))) == list(minority)
+    assert split.target_nodes(list(map(NodeId, nodes))) == list(minority)
 
 
 @pytest.mark.parametrize("port", ["abc", "0", "-1", "65534"])
@@ -45,7 +45,9 @@ def test_invalid_port_is_rejected(
 
 def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
     faults = ["9 slow n3 2s", "1 cut n2 > a", "2 add", "3 partition n4,a@web", "4 kill n1"]
-    steps = requested_steps([[f] for f in faults], BeamOptions(Path(), names=("a@web", "b", "n1")))
+    steps = parse_fault_steps(
+        [[f] for f in faults], BeamOptions(Path(), names=("a@web", "b", "n1"))
+    )
     assert [(step.at_s, step.order, *step.arguments) for step in steps] == [
         (1, "cut", "b@web", ">", "a@web"),
         (2, "add"),
@@ -59,12 +61,15 @@ def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
 @pytest.mark.parametrize("fault", [f for f in supported_faults("deck") if f.takes == "node"])
 def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
     arguments = [["1", fault.kind, "n2"]]
-    assert parse_fault(planned_faults(arguments, 10**9)[0], ["n2"]) == (fault.kind, ["n2"])
+    assert parse_fault_and_args(parse_fault_plan(arguments, 10**9)[0], ["n2"]) == (
+        fault.kind,
+        ["n2"],
+    )
     if fault.kind in ("wipe", "drain"):
         with pytest.raises(CommandError, match=f"`{fault.kind}` is not supported: .* Use "):
-            requested_steps(arguments, BeamOptions(Path()))
+            parse_fault_steps(arguments, BeamOptions(Path()))
     else:
-        assert requested_steps(arguments, BeamOptions(Path()))[0][:2] == (
+        assert parse_fault_steps(arguments, BeamOptions(Path()))[0][:2] == (
             fault.kind,
             ("n2@127.0.0.1",),
         )

@@ -175,10 +175,10 @@ async def test_split_duplicates_a_name_and_undo_reverts_a_split_and_a_new_node(
 
     await session.start()
     following = asyncio.create_task(
-        session.follow(lambda facts: timeline.observe(facts, session.last_poll, clock.now()))
+        session.stream_facts(lambda facts: timeline.observe(facts, session.last_poll, clock.now()))
     )
     try:
-        assert f"node 2 has port {lab.ports[n2]}" in read_tail(lab.log_of(n2))
+        assert f"node 2 has port {lab.ports[n2]}" in read_tail(lab.log_path(n2))
         await until(lambda: timeline.view.observed.process_total == 1)
         events.clear()
         await lab.inject("partition", n2)

@@ -13,9 +13,9 @@ from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
 from tui.cli.text.ring import rings_json, rings_text
 from tui.cli.text.status import diagnosis_fingerprint, status_text, summary_lines
-from tui.cli.text.status_report import status
-from tui.status.health.restarts import restart_blocker
-from tui.status.state.observed import key_problem
+from tui.cli.text.status_report import build_status
+from tui.status.health.restarts import restart_wait_reason
+from tui.status.state.observed import invalid_key_reason
 from tui.view.murmur3 import cassandra_token
 
 A, B, C, D = NAMES
@@ -30,7 +30,7 @@ def cluster_with(*findings: Finding) -> ObservedCluster:
 
 def printed(cluster: ObservedCluster) -> list[str]:
     view, now = cluster.view, cluster.at
-    return status_text(status(view, now), summary=summary_lines(view, now))
+    return status_text(build_status(view, now), summary=summary_lines(view, now))
 
 
 def test_each_problem_is_printed_once_with_its_next_step() -> None:
@@ -70,17 +70,17 @@ def test_next_step_of_a_notice_is_printed() -> None:
 
 def test_rolling_restart_waits_for_pending_hints() -> None:
     cluster = cluster_with()
-    assert not restart_blocker(cluster.view, cluster.at)
+    assert not restart_wait_reason(cluster.view, cluster.at)
     cluster.overrides = {A: {"hints": (HintCount(B, 2, cluster.at),)}}
     cluster.poll(4)
-    assert status(cluster.view, cluster.at).fine
-    assert B in restart_blocker(cluster.view, cluster.at)
+    assert build_status(cluster.view, cluster.at).fine
+    assert B in restart_wait_reason(cluster.view, cluster.at)
 
 
 def test_watch_prints_a_new_next_step_but_not_a_new_count() -> None:
     def key(step: str) -> object:
         cluster = cluster_with(Finding("copies-missing", "Copies are behind", next_step=step))
-        return diagnosis_fingerprint(status(cluster.view, cluster.at))
+        return diagnosis_fingerprint(build_status(cluster.view, cluster.at))
 
     assert key("wait for 20 documents") == key("wait for 10 documents") != key("resume the node")
 
@@ -144,8 +144,8 @@ def test_keys_that_the_system_would_reject(
     cluster.traits = SystemTraits(document_ids=function != "murmur3")
     cluster.poll()
     view, layout = cluster.view, replace(TEMPLATE, hash_function=function)
-    assert [key for key in valid if key_problem(view, layout, key)] == []
-    assert [key for key in invalid if not key_problem(view, layout, key)] == []
+    assert [key for key in valid if invalid_key_reason(view, layout, key)] == []
+    assert [key for key in invalid if not invalid_key_reason(view, layout, key)] == []
 
 
 def test_type_hints_ignore_case_and_spaces() -> None:

@@ -39,7 +39,7 @@ def test_cluster_is_unavailable_while_its_only_master_is_dead(
     assert alive == {"n2", "n3", "n4", "n5"}
     assert found.measures.longest_outage.duration_us > 8_000_000
     # All requests succeed again after the master has restarted.
-    assert found.strip[-1].success_rate == 1.0
+    assert found.outcome_timeline[-1].success_rate == 1.0
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
 
 
@@ -65,16 +65,16 @@ def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> N
 @pytest.mark.slow
 def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> None:
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
-    assert 0.7 < modulo.moved_share < 0.9  # Adding a fifth worker moves 80% of the keys.
-    assert 1 / 6 <= ring.moved_share < 0.25
+    assert 0.7 < modulo.moved_fraction < 0.9  # Adding a fifth worker moves 80% of the keys.
+    assert 1 / 6 <= ring.moved_fraction < 0.25
     assert row("grow-5-to-6", "single").moved.replicas_moved == 0
     assert modulo.measures.lost_count == ring.measures.lost_count == 0
 
 
 @pytest.mark.slow
 def test_worker_restart_moves_keys_twice_under_modulo_hashing() -> None:
-    assert row("kill-one", "primary").moved_share > 1
-    assert row("kill-one", "masterless").moved_share == 0
+    assert row("kill-one", "primary").moved_fraction > 1
+    assert row("kill-one", "masterless").moved_fraction == 0
 
 
 @pytest.mark.slow
@@ -97,6 +97,6 @@ def test_results_are_equal_in_process_and_in_workers() -> None:
 def test_all_architectures_get_the_same_requests_before_the_fault() -> None:
     first, second = compare_architectures("kill-master", SEED, ("single", "masterless")).rows
     calm = slice(0, 10)
-    assert [b.attempted_count for b in first.strip[calm]] == [
-        b.attempted_count for b in second.strip[calm]
+    assert [b.attempted_count for b in first.outcome_timeline[calm]] == [
+        b.attempted_count for b in second.outcome_timeline[calm]
     ]

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from cluster.config import CausalConfig
 from cluster.experiments.overlay.causal_order import CausalDeliveryBuffer
-from cluster.experiments.overlay.messages import BroadcastMessage, Dot, PeerId
+from cluster.experiments.overlay.messages import BroadcastId, BroadcastMessage, PeerId
 
 AUTHORS = [PeerId(name) for name in ("ann", "bob", "cy", "dee")]
 READER = PeerId("reader")
@@ -15,15 +15,15 @@ READER = PeerId("reader")
 
 def history(
     turns: list[tuple[int, int]],
-) -> tuple[list[BroadcastMessage], dict[Dot, frozenset[Dot]]]:
+) -> tuple[list[BroadcastMessage], dict[BroadcastId, frozenset[BroadcastId]]]:
     """Return broadcasts and, for each, the full set of its causal predecessors.
 
     In a step (a, k), author a first receives the k-th broadcast so far, if any, and then writes.
     """
     orders = {name: CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS}
-    seen: dict[PeerId, set[Dot]] = {name: set() for name in AUTHORS}
+    seen: dict[PeerId, set[BroadcastId]] = {name: set() for name in AUTHORS}
     broadcasts: list[BroadcastMessage] = []
-    before: dict[Dot, frozenset[Dot]] = {}
+    before: dict[BroadcastId, frozenset[BroadcastId]] = {}
     for who, which in turns:
         name = AUTHORS[who % len(AUTHORS)]
         if broadcasts:
@@ -33,7 +33,7 @@ def history(
                 if broadcast.dot == wanted.dot or broadcast.dot in before[wanted.dot]:
                     orders[name].receive(broadcast)
                     seen[name].add(broadcast.dot)
-        dot = Dot(name, sum(broadcast.dot.author == name for broadcast in broadcasts) + 1)
+        dot = BroadcastId(name, sum(broadcast.dot.author == name for broadcast in broadcasts) + 1)
         broadcast = orders[name].create_broadcast(dot, b"")
         assert broadcast is not None
         before[dot] = frozenset(seen[name])
@@ -52,7 +52,7 @@ def test_causal_order_survives_reordering_and_duplication(
     broadcasts, before = history(deeds_)
     arriving = data.draw(st.permutations(broadcasts * 2))
     order = CausalDeliveryBuffer(READER, CausalConfig())
-    read: list[Dot] = []
+    read: list[BroadcastId] = []
     for broadcast in arriving:
         taken = order.receive(broadcast)
         if isinstance(taken, list):
@@ -77,10 +77,10 @@ def test_broadcast_lists_only_its_direct_dependencies(
 
 def test_reply_is_held_until_its_question_is_delivered() -> None:
     asker, answerer = (CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS[:2])
-    question = asker.create_broadcast(Dot(AUTHORS[0], 1), b"why?")
+    question = asker.create_broadcast(BroadcastId(AUTHORS[0], 1), b"why?")
     assert question is not None
     answerer.receive(question)
-    answer = answerer.create_broadcast(Dot(AUTHORS[1], 1), b"because")
+    answer = answerer.create_broadcast(BroadcastId(AUTHORS[1], 1), b"because")
     assert answer is not None
     reader = CausalDeliveryBuffer(READER, CausalConfig())
     assert reader.receive(answer) == []
@@ -91,7 +91,7 @@ def test_reply_is_held_until_its_question_is_delivered() -> None:
 
 def test_independent_broadcasts_are_delivered_immediately() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig())
-    broadcasts = [BroadcastMessage(Dot(name, 1)) for name in AUTHORS]
+    broadcasts = [BroadcastMessage(BroadcastId(name, 1)) for name in AUTHORS]
     assert [reader.receive(broadcast) for broadcast in broadcasts] == [
         [broadcast] for broadcast in broadcasts
     ]
@@ -99,7 +99,7 @@ def test_independent_broadcasts_are_delivered_immediately() -> None:
 
 def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig(waiting_max=2))
-    broadcasts = [BroadcastMessage(Dot(AUTHORS[0], number)) for number in range(1, 5)]
+    broadcasts = [BroadcastMessage(BroadcastId(AUTHORS[0], number)) for number in range(1, 5)]
     assert [reader.receive(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
     assert (reader.waiting_count, reader.refused) == (2, 1)
     assert reader.receive(broadcasts[0]) == [broadcasts[0]]
@@ -108,18 +108,20 @@ def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
 
 def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig(authors_max=1, after_max=1))
-    reader.receive(BroadcastMessage(Dot(AUTHORS[0], 1)))
-    assert reader.receive(BroadcastMessage(Dot(AUTHORS[1], 1))) == "stranger"
-    long = BroadcastMessage(Dot(AUTHORS[0], 2), (Dot(AUTHORS[1], 1), Dot(AUTHORS[2], 1)))
+    reader.receive(BroadcastMessage(BroadcastId(AUTHORS[0], 1)))
+    assert reader.receive(BroadcastMessage(BroadcastId(AUTHORS[1], 1))) == "stranger"
+    long = BroadcastMessage(
+        BroadcastId(AUTHORS[0], 2), (BroadcastId(AUTHORS[1], 1), BroadcastId(AUTHORS[2], 1))
+    )
     assert reader.receive(long) == "long"
     writer = CausalDeliveryBuffer(AUTHORS[3], CausalConfig(after_max=1))
     for name in AUTHORS[:2]:
-        writer.receive(BroadcastMessage(Dot(name, 1)))
-    assert writer.create_broadcast(Dot(AUTHORS[3], 1), b"") is None
+        writer.receive(BroadcastMessage(BroadcastId(name, 1)))
+    assert writer.create_broadcast(BroadcastId(AUTHORS[3], 1), b"") is None
 
 
 def test_late_joiner_starts_from_the_given_version_vector() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig(), {AUTHORS[0]: 6})
-    broadcast = BroadcastMessage(Dot(AUTHORS[0], 7))
+    broadcast = BroadcastMessage(BroadcastId(AUTHORS[0], 7))
     assert reader.receive(broadcast) == [broadcast]
-    assert reader.receive(BroadcastMessage(Dot(AUTHORS[0], 6))) == "known"
+    assert reader.receive(BroadcastMessage(BroadcastId(AUTHORS[0], 6))) == "known"

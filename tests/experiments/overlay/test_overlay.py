@@ -49,7 +49,7 @@ def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(see
     assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
     author = next(iter(world.peers))
     seen = wave(world, author)
-    assert seen.count_reached_by(seen.duration_us) == seen.live_peers == SMALL - len(doomed)
+    assert seen.count_reached_by(seen.duration_us) == seen.live_peer_count == SMALL - len(doomed)
 
 
 @pytest.mark.slow
@@ -67,7 +67,7 @@ def test_broadcast_during_a_mass_failure_reaches_all_survivors(seed: int) -> Non
     world.publish(author)
     world.run(15 * SECOND)
     seen = recorder.finish("as they die")
-    assert seen.count_reached_by(seen.duration_us) == seen.live_peers
+    assert seen.count_reached_by(seen.duration_us) == seen.live_peer_count
     assert seen.grafted
     assert all(seen.reached[peer] == NEVER for peer in seen.dead)
 
@@ -108,7 +108,7 @@ def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> Non
             for _ in range(3):
                 wave(world, PeerId("p0000"))
             world.air = REORDERING if jitter else LinkDelays()
-            readings = CausalOrderExperiment(world, ordered=ordered).run()
+            readings = CausalOrderExperiment(world, causal_delivery=ordered).run()
             assert readings.answers == 3 * readings.questions > 0
             assert readings.waiting_most <= CausalConfig().waiting_max
             assert (readings.unread, readings.refused) == (0, 0)
@@ -131,10 +131,10 @@ def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = record_broadcast_traces(4, 60)
     assert calm.count_reached_by(NEVER) == 0
     assert calm.count_reached_by(0) == 1
-    assert calm.count_reached_by(calm.duration_us) == calm.live_peers == 60
+    assert calm.count_reached_by(calm.duration_us) == calm.live_peer_count == 60
     assert len(flood.duplicates_us) > 2 * len(calm.duplicates_us)
     assert disaster.tree == calm.parent
-    assert after.live_peers == 42
+    assert after.live_peer_count == 42
     hops = calm.hops_per_peer()
     assert hops[calm.source] == 0
     assert all(hops[peer] == hops[calm.parent[peer]] + 1 for peer in range(60) if hops[peer])

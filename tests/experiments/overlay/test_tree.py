@@ -11,9 +11,9 @@ from cluster.config import PlumtreeConfig
 from cluster.experiments.overlay.broadcast import LAZY, MISSING, Flooding, Plumtree
 from cluster.experiments.overlay.messages import (
     AcceptLink,
+    BroadcastId,
     BroadcastMessage,
     DeliverBroadcast,
-    Dot,
     DuplicateBroadcast,
     EagerPush,
     FloodCopy,
@@ -29,7 +29,7 @@ from cluster.experiments.overlay.messages import (
 )
 
 ME, A, B, C = (PeerId(name) for name in ("me", "a", "b", "c"))
-FIRST = BroadcastMessage(Dot(A, 1), (), b"first")
+FIRST = BroadcastMessage(BroadcastId(A, 1), (), b"first")
 CONFIG = PlumtreeConfig()
 
 
@@ -49,7 +49,7 @@ def test_broadcast_is_delivered_pushed_eagerly_and_announced_lazily() -> None:
         DeliverBroadcast(FIRST, A, 3),
     ]
     mine.receive(Prune(), C, 6)
-    second = BroadcastMessage(Dot(A, 2))
+    second = BroadcastMessage(BroadcastId(A, 2))
     assert mine.receive(EagerPush(second, 1), A, 7) == [
         SendToPeer(B, EagerPush(second, 2)),
         DeliverBroadcast(second, A, 1),
@@ -88,7 +88,7 @@ def test_link_grafted_before_the_announcement_still_receives_it() -> None:
     mine = tree(A, B)
     mine.receive(Prune(), B, 0)
     mine.receive(EagerPush(FIRST, 1), A, 1)
-    mine.receive(Graft(Dot(A, 99)), B, 2)
+    mine.receive(Graft(BroadcastId(A, 99)), B, 2)
     assert B in mine.eager
     assert mine.on_timer(LAZY, 1 + CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
 
@@ -144,11 +144,13 @@ def test_all_retained_state_is_bounded() -> None:
     config = PlumtreeConfig(kept_max=3, seen_max=5, missing_max=2, announced_max=4)
     mine = tree(A, B, config=config)
     for number in range(1, 30):
-        mine.receive(EagerPush(BroadcastMessage(Dot(A, number)), 1), A, 0)
+        mine.receive(EagerPush(BroadcastMessage(BroadcastId(A, number)), 1), A, 0)
     (announcement,) = mine.on_link_up(C, 0)
-    assert announcement == SendToPeer(C, IHave(tuple(Dot(A, number) for number in (27, 28, 29))))
-    assert mine.receive(Graft(Dot(A, 1)), B, 0) == []
-    waits = mine.receive(IHave(tuple(Dot(B, number) for number in range(1, 9))), B, 0)
+    assert announcement == SendToPeer(
+        C, IHave(tuple(BroadcastId(A, number) for number in (27, 28, 29)))
+    )
+    assert mine.receive(Graft(BroadcastId(A, 1)), B, 0) == []
+    waits = mine.receive(IHave(tuple(BroadcastId(B, number) for number in range(1, 9))), B, 0)
     assert len(waits) == 2
 
 
@@ -161,14 +163,14 @@ def test_flooding_forwards_each_broadcast_once() -> None:
         DeliverBroadcast(FIRST, A, 1),
     ]
     assert flood.receive(FloodCopy(FIRST, 2), B, [A, B, C]) == [DuplicateBroadcast(FIRST.dot, B)]
-    mesh = Flooding(ME, CONFIG, relays=False)
+    mesh = Flooding(ME, CONFIG, forward_received=False)
     assert mesh.receive(FloodCopy(FIRST, 1), A, [A, B, C]) == [DeliverBroadcast(FIRST, A, 1)]
 
 
 @pytest.mark.parametrize(
     "message",
     [
-        EagerPush(BroadcastMessage(Dot(A, 2), (FIRST.dot,), b"x"), 3),
+        EagerPush(BroadcastMessage(BroadcastId(A, 2), (FIRST.dot,), b"x"), 3),
         IHave((FIRST.dot,)),
         Graft(FIRST.dot),
         Prune(),

@@ -23,10 +23,10 @@ from cluster.experiments.pairs.detection.own_link import ALONE
 from cluster.experiments.pairs.harness import QUIET
 from cluster.experiments.pairs.model import (
     PAIRS,
-    PairOutcome,
-    PairRecord,
-    PairRun,
-    check,
+    ExperimentRecord,
+    ExperimentResult,
+    ExperimentRun,
+    check_bound,
     run_experiment,
 )
 from cluster.experiments.pairs.overload import (
@@ -43,7 +43,7 @@ SEED = 1
 play_once = cache(run_experiment)
 
 
-def judged(outcome: PairOutcome | PairRecord) -> PairOutcome | PairRecord:
+def judged(outcome: ExperimentResult | ExperimentRecord) -> ExperimentResult | ExperimentRecord:
     print(*outcome.wrong, *outcome.right, *outcome.claims, sep="\n")
     assert outcome.claims
     for figures in (outcome.wrong, outcome.right):
@@ -52,7 +52,7 @@ def judged(outcome: PairOutcome | PairRecord) -> PairOutcome | PairRecord:
     return outcome
 
 
-def values(outcome: PairOutcome | PairRecord, code: str) -> tuple[float, float]:
+def values(outcome: ExperimentResult | ExperimentRecord, code: str) -> tuple[float, float]:
     wrong = next(figure.value for figure in outcome.wrong if figure.code == code)
     return wrong, next(figure.value for figure in outcome.right if figure.code == code)
 
@@ -97,7 +97,7 @@ def test_crash_evidence_more_than_halves_the_detection_time() -> None:
     record = play_once("death-alike", SEED)
     wrong, right = values(judged(record), "detection-kill")
     assert wrong > 2 * right
-    assert msgspec.json.decode(msgspec.json.encode(record), type=PairRecord) == record
+    assert msgspec.json.decode(msgspec.json.encode(record), type=ExperimentRecord) == record
 
 
 @pytest.mark.wording
@@ -153,7 +153,7 @@ def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> 
 
 @pytest.mark.slow
 def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> None:
-    outcome = judged(run_queue_experiment(PairRun(SEED), duration_us=3 * SECOND))
+    outcome = judged(run_queue_experiment(ExperimentRun(SEED), duration_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
     assert right > 15  # The load is five times the capacity, so about 20% of requests succeed.
@@ -169,7 +169,7 @@ def test_the_slope_of_a_line_is_found() -> None:
 
 @pytest.mark.slow
 def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
-    outcome = judged(run_pipeline_experiment(PairRun(SEED), duration_us=2 * SECOND))
+    outcome = judged(run_pipeline_experiment(ExperimentRun(SEED), duration_us=2 * SECOND))
     wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
     wrong, right = values(outcome, "oldest")
@@ -185,7 +185,7 @@ def test_grouping_by_node_sends_4_messages_instead_of_240() -> None:
 
 @pytest.mark.slow
 def test_sparse_overlay_reaches_all_peers_in_order() -> None:
-    outcome = judged(compare_mesh_and_overlay(PairRun(SEED), peers=200))
+    outcome = judged(compare_mesh_and_overlay(ExperimentRun(SEED), peer_count=200))
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
     assert 200 < few <= 600
@@ -201,7 +201,7 @@ def test_sparse_overlay_reaches_all_peers_in_order() -> None:
 
 @pytest.mark.slow
 def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> None:
-    outcome = judged(compare_modulo_and_ring(PairRun(SEED), key_count=1_000))
+    outcome = judged(compare_modulo_and_ring(ExperimentRun(SEED), key_count=1_000))
     wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
@@ -294,14 +294,14 @@ def test_every_pair_has_a_do_and_a_dont() -> None:
 
 
 def test_claim_over_an_empty_sample_does_not_hold() -> None:
-    assert not check("none was lost", (0, "==", 0, "keys"), of=(0, "keys")).held
-    assert check("none was lost", (0, "==", 0, "keys"), of=(1, "keys")).held
-    assert not check("none was lost", (1, "==", 0, "keys"), of=(1, "keys")).held
+    assert not check_bound("none was lost", (0, "==", 0, "keys"), of=(0, "keys")).held
+    assert check_bound("none was lost", (0, "==", 0, "keys"), of=(1, "keys")).held
+    assert not check_bound("none was lost", (1, "==", 0, "keys"), of=(1, "keys")).held
 
 
-def record_with_broken_claim() -> PairRecord:
+def record_with_broken_claim() -> ExperimentRecord:
     record = play_once("one-token", 3)
-    broken = check("nothing moves", (3, "==", 0, "keys"), of=(10, "keys"))
+    broken = check_bound("nothing moves", (3, "==", 0, "keys"), of=(10, "keys"))
     return replace(record, claims=(*record.claims, broken))
 
 
@@ -344,7 +344,7 @@ def test_the_json_of_a_pair_is_its_record() -> None:
     assert found["fine"] is True
     (row,) = found["pairs"]
     assert row["fine"] is True
-    assert msgspec.convert(row, PairRecord) == run_experiment("one-token", 5)
+    assert msgspec.convert(row, ExperimentRecord) == run_experiment("one-token", 5)
 
 
 def test_invalid_arguments_produce_a_one_line_error() -> None:

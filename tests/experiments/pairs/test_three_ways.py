@@ -25,8 +25,8 @@ from cluster.experiments.pairs.three_ways import (
     PLAYERS,
     SPECTATOR_READS,
     WAYS,
-    random_answers,
-    run_room,
+    random_answers_per_player,
+    run_room_workload,
 )
 
 SEEDS = range(20)
@@ -41,9 +41,9 @@ def test_claims_hold_for_every_seed(seed: int) -> None:
 @pytest.mark.parametrize("make", WAYS)
 def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> None:
     for seed in SEEDS:
-        history = run_room(make, seed)
+        history = run_room_workload(make, seed)
         scores = [0] * TEAMS
-        for answer in (answer for mine in random_answers(seed) for answer in mine):
+        for answer in (answer for mine in random_answers_per_player(seed) for answer in mine):
             scores[answer.team] += answer.points
         assert history.final_state.board.scores == tuple(scores), f"seed {seed}"
         assert history.final_state.board.total == history.submitted == sum(scores)
@@ -52,21 +52,26 @@ def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> Non
 
 
 def test_unsynchronized_room_loses_updates_on_every_seed() -> None:
-    lost = [run_room(UnguardedRoom, seed).lost_points for seed in SEEDS]
+    lost = [run_room_workload(UnguardedRoom, seed).lost_points for seed in SEEDS]
     assert min(lost) > 0
     assert len(set(lost)) > 10
 
 
 def test_equal_seeds_give_equal_histories() -> None:
-    assert run_room(TransactionRoom, 5) == run_room(TransactionRoom, 5)
-    assert run_room(TransactionRoom, 5) != run_room(TransactionRoom, 6)
+    assert run_room_workload(TransactionRoom, 5) == run_room_workload(TransactionRoom, 5)
+    assert run_room_workload(TransactionRoom, 5) != run_room_workload(TransactionRoom, 6)
 
 
 def test_each_concurrency_model_waits_in_its_expected_place() -> None:
     actor, channels, memory = (
-        run_room(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
+        run_room_workload(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
     )
-    assert actor.max_buffered > channels.max_buffered == memory.max_buffered == 0
+    assert (
+        actor.max_buffered_messages
+        > channels.max_buffered_messages
+        == memory.max_buffered_messages
+        == 0
+    )
     assert channels.max_blocked_tasks == PLAYERS + 1, "at some moment everybody stands at the door"
     assert actor.max_blocked_tasks == 1, "only who asks waits for a reply"
     assert memory.max_blocked_tasks == 0
@@ -81,16 +86,16 @@ def test_transaction_commits_only_without_conflicts() -> None:
     first.add(a, 1)
     second.add(a, 10)
     other.add(b, 100)
-    assert first.commit()
-    assert not second.commit()
-    assert other.commit(), "another reference is no conflict"
+    assert first.try_commit()
+    assert not second.try_commit()
+    assert other.try_commit(), "another reference is no conflict"
     assert (a.value, b.value) == (1, 100)
     reader = Transaction()
     reader.get(a)
     late = Transaction()
     late.add(a, 1)
-    assert late.commit()
-    assert not reader.commit(), "what was only read must still be so"
+    assert late.try_commit()
+    assert not reader.try_commit(), "what was only read must still be so"
 
 
 def test_uncommitted_writes_are_visible_only_to_their_transaction() -> None:

@@ -253,9 +253,9 @@ def test_a_fault_at_import_is_a_classified_error(tmp_path: Path, code: str, kind
     file.write_text(code)
 
     async def load() -> None:
-        host = RoomHost(file, import_within_s=0.5 if kind == "rooms-timed-out" else 20)
+        host = RoomHost(file, import_timeout_s=0.5 if kind == "rooms-timed-out" else 20)
         try:
-            await host.load()
+            await host.load_rooms_file()
         finally:
             await host.close()
 

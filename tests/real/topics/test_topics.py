@@ -49,7 +49,7 @@ class Hall:
 
     async def observe(self, window: Address) -> None:
         async with HttpApiClient(window) as client:
-            async for batch in client.facts():
+            async for batch in client.stream_facts():
                 for fact in batch:
                     self._take(fact)
 

@@ -12,7 +12,7 @@ from cluster.facts import DropReason
 from cluster.inputs import Received
 from cluster.messages import Compound, Hello, Message, Packet, Ping
 from cluster.runtime.network import addresses
-from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.links import LossReason, PeerLinks
 from cluster.runtime.network.stream import FramedStream, FrameReader
@@ -44,7 +44,7 @@ class Exchange:
         greeting = Hello(address, answers=True, compound=compound)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)
         self.links = PeerLinks(address, hello, self, self.faults, keyring)
-        self.datagrams = Datagrams(self, self.faults, keyring, name=self.name)
+        self.datagrams = UdpTransport(self, self.faults, keyring, name=self.name)
         self.server: asyncio.Server | None = None
 
     # --- Driver interface ----------------------------------------------------------------------

@@ -20,7 +20,7 @@ from cluster.encryption import Keyring
 from cluster.inputs import Requested, RequestId
 from cluster.messages import ClientCall, GetRequest, Hello, Packet, Refusal
 from cluster.runtime.network import addresses
-from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
+from cluster.runtime.network.clients import ClientConnection, ResponseReceiver
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import encode_frame
 from tests.runtime.broken_connections import (
@@ -57,13 +57,13 @@ class FakeNode:
     def __init__(self, *, at_once: bool = True) -> None:
         self._at_once = at_once
         self._ids = count(1)
-        self.waiting: dict[RequestId, AnswerReceiver] = {}
+        self.waiting: dict[RequestId, ResponseReceiver] = {}
         self.clients_gone = 0
 
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
         self.waiting |= {request.id: receiver for request in requests}
         if self._at_once:
             self._answer_all()

@@ -69,7 +69,7 @@ class Wire:
         self.sent.append((number, to, data))
         assert len(self.sent) < 1_000, "the nodes exchange datagrams endlessly"
         try:
-            opened = self.seals[to].open(data, ("", number))
+            opened = self.seals[to].decrypt(data, ("", number))
         except SealError as error:
             self.rejected.append(error.code)
             return
@@ -115,7 +115,7 @@ def test_reflected_datagram_is_rejected(tmp_path: Path) -> None:
     seal = ring(tmp_path / "s", OLD).datagrams(lambda data, _: notices.append(data), "n0")
     for recipient in ("n1", "n0", ""):
         with pytest.raises(SealError) as raised:
-            seal.open(seal.encrypt(b"packet", ("", 1), recipient), ("", 1))
+            seal.decrypt(seal.encrypt(b"packet", ("", 1), recipient), ("", 1))
         assert raised.value.code == "reflected"
     assert not notices
 
@@ -139,7 +139,7 @@ def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, se
             sent.append(seals[node].encrypt(b"%d %d" % (other, step), ("", other), f"n{other}"))
         else:
             with suppress(SealError):
-                if opened := seals[node].open(rng.choice(sent[-3:]), ("", other)):
+                if opened := seals[node].decrypt(rng.choice(sent[-3:]), ("", other)):
                     assert opened.startswith(b"%d " % node)
                     accepted.append(opened)
     assert len(accepted) > 10
@@ -152,7 +152,7 @@ def test_notice_from_another_node_does_not_cause_a_duplicate(tmp_path: Path) -> 
     first = wire.sent[0][2]
     wire.send(0, 1, b"second")
     notices: list[bytes] = []
-    secrets.datagrams(lambda data, _: notices.append(data), "n2").open(first, ("", 0))
+    secrets.datagrams(lambda data, _: notices.append(data), "n2").decrypt(first, ("", 0))
     wire.deliver(1, 0, notices[0])
     wire.send(0, 1, b"third")
     assert wire.accepted == [(1, b"first"), (1, b"second"), (1, b"third")]
@@ -262,8 +262,8 @@ def linked(
     incoming: list[bytes] = []
     a = dialler.link(outgoing.append, dialled=True)
     b = acceptor.link(incoming.append, dialled=False)
-    a.begin()
-    b.begin()
+    a.start_handshake()
+    b.start_handshake()
     return a, b, outgoing, incoming
 
 
@@ -275,31 +275,31 @@ def pieces(data: bytes, size: int) -> Iterable[bytes]:
 def test_stream_round_trips_in_any_chunk_size(tmp_path: Path, size: int) -> None:
     a, b, outgoing, incoming = linked(ring(tmp_path / "a", NEW, OLD), ring(tmp_path / "b", OLD))
     for piece in pieces(outgoing[0], size):
-        assert not b.open(piece)
+        assert not b.decrypt(piece)
     assert b.can_send
     for piece in pieces(incoming[0], size):
-        assert not a.open(piece)
+        assert not a.decrypt(piece)
     assert a.can_send
     long = os.urandom(2 * RECORD_BYTES_MAX + 1 if size > 7 else 99)
     for seal, other in ((a, b), (b, a)):
         sealed = seal.encrypt(b"short") + seal.encrypt(long)
         assert b"short" not in sealed
-        assert b"".join(other.open(piece) for piece in pieces(sealed, size)) == b"short" + long
+        assert b"".join(other.decrypt(piece) for piece in pieces(sealed, size)) == b"short" + long
 
 
 def test_recorded_connection_cannot_be_replayed(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     a, b, outgoing, incoming = linked(secrets, secrets)
-    b.open(outgoing[0])
-    a.open(incoming[0])
+    b.decrypt(outgoing[0])
+    a.decrypt(incoming[0])
     recorded = a.encrypt(b"write this")
-    assert b.open(recorded) == b"write this"
+    assert b.decrypt(recorded) == b"write this"
     with pytest.raises(SealError):
-        b.open(recorded)
+        b.decrypt(recorded)
     again = secrets.link(incoming.append, dialled=False)
-    again.open(outgoing[0])
+    again.decrypt(outgoing[0])
     with pytest.raises(SealError):
-        again.open(recorded)
+        again.decrypt(recorded)
 
 
 async def test_encryption_can_be_enabled_in_steps_without_an_outage(

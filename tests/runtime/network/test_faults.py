@@ -142,20 +142,20 @@ def test_loss_drops_the_requested_fraction_deterministically() -> None:
 def test_loss_only_delays_a_stream() -> None:
     faults = TransportFaults(Random(3))
     faults.apply(TransportFault("loss", fraction=1.0))
-    assert faults.delay_for_packet_us(N2, NOWHERE, stream=True) == 200_000 * (2**6 - 1)
-    assert faults.delay_for_packet_us(N2, NOWHERE, stream=False) == 0
+    assert faults.delay_for_packet_us(N2, NOWHERE, is_tcp=True) == 200_000 * (2**6 - 1)
+    assert faults.delay_for_packet_us(N2, NOWHERE, is_tcp=False) == 0
 
 
 def test_heal_returns_the_ended_faults_and_their_peers() -> None:
     faults = TransportFaults(Random(0))
     faults.apply(TransportFault("cut", (N2, N3)))
     faults.apply(TransportFault("loss", fraction=0.5))
-    cut_n2, cut_n3, loss = faults.in_force()
+    cut_n2, cut_n3, loss = faults.describe_active()
     assert (N2 in cut_n2, N3 in cut_n3, "50%" in loss) == (True, True, True)
     assert faults.apply(TransportFault("heal", (N2,))) == (("cut", (N2,)),)
-    assert faults.in_force() == (cut_n3, loss)
+    assert faults.describe_active() == (cut_n3, loss)
     assert faults.apply(TransportFault("heal")) == (("cut", (N3,)), ("loss", ()))
-    assert faults.in_force() == ()
+    assert faults.describe_active() == ()
     assert not faults.active
     assert faults.apply(TransportFault("heal")) == ()
 

@@ -116,7 +116,7 @@ async def test_self_connection_counts_as_refused() -> None:
             _, stream = await asyncio.get_running_loop().create_connection(
                 lambda: FramedStream(a.links), sock=looped.dup()
             )
-            assert stream.to_itself
+            assert stream.is_self_connection
             stream.abort()
 
 

@@ -10,7 +10,11 @@ import pytest
 from cluster.inputs import NamesChanged
 from cluster.runtime.network import names
 from cluster.runtime.network.addresses import BindError, format_address
-from cluster.runtime.network.names import advertised_names, resolve_own_addresses, watch_dns_changes
+from cluster.runtime.network.names import (
+    build_advertised_addresses,
+    resolve_own_addresses,
+    watch_dns_changes,
+)
 from cluster.values.members import Address
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
@@ -37,7 +41,7 @@ def test_advertised_addresses_follow_the_options(
     advertise_http: str,
     expected: tuple[str, str],
 ) -> None:
-    found = advertised_names(gossip, http_address, advertise, advertise_http, ())
+    found = build_advertised_addresses(gossip, http_address, advertise, advertise_http, ())
     assert (found.gossip, found.http_address) == expected
 
 
@@ -60,7 +64,7 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
-    advertised = names.Names("me:1", "me:2", ("all:1",))
+    advertised = names.ConfiguredAddresses("me:1", "me:2", ("all:1",))
     first = await resolve_own_addresses(advertised, pytest.fail)
     assert first == NamesChanged(
         (Address("10.0.0.1:1"), Address("10.0.0.2:1")), Address("10.0.0.1:1"), Address("10.0.0.1:2")
@@ -84,7 +88,7 @@ async def test_node_waits_for_its_own_name_to_resolve_and_logs_once(
     service = NameService(monkeypatch)
     warnings: list[str] = []
     waiting = asyncio.create_task(
-        resolve_own_addresses(names.Names("me:1", "me:2", ()), warnings.append)
+        resolve_own_addresses(names.ConfiguredAddresses("me:1", "me:2", ()), warnings.append)
     )
     await soon(lambda: warnings)
     service.hosts["me"] = ("10.0.0.1",)
@@ -106,7 +110,7 @@ def test_hung_resolver_does_not_delay_shutdown(
 
     async def end_early() -> None:
         waiting = asyncio.create_task(
-            resolve_own_addresses(names.Names("me:1", "me:2", ()), pytest.fail)
+            resolve_own_addresses(names.ConfiguredAddresses("me:1", "me:2", ()), pytest.fail)
         )
         await soon(asked.is_set)
         waiting.cancel()
@@ -125,20 +129,26 @@ async def test_non_loopback_address_of_a_host_name_is_preferred(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     NameService(monkeypatch, n1=("127.0.1.1", "10.0.0.1"), n2=("127.0.1.1",), localhost=("::1",))
-    here = advertised_names(ANY4, ANY6, "n1:7400", "", ())
+    here = build_advertised_addresses(ANY4, ANY6, "n1:7400", "", ())
     found = await resolve_own_addresses(here, pytest.fail)
     assert (found.gossip, found.http_address) == ("10.0.0.1:7400", "10.0.0.1:7500")
     with raises_kind(BindError, "local-address", "n2", "127.0.1.1"):
-        await resolve_own_addresses(advertised_names(ANY4, ANY6, "n2:7400", "", ()), pytest.fail)
+        await resolve_own_addresses(
+            build_advertised_addresses(ANY4, ANY6, "n2:7400", "", ()), pytest.fail
+        )
     everywhere = ("fe80::1", "2001:db8::1", "192.0.2.1")
     NameService(monkeypatch, n3=everywhere, n4=everywhere[:1], localhost=("::1",))
     both = await resolve_own_addresses(
-        advertised_names(Address("[::]:7400"), ANY6, "n3:7400", "", ()), pytest.fail
+        build_advertised_addresses(Address("[::]:7400"), ANY6, "n3:7400", "", ()), pytest.fail
     )
     assert both.gossip == "[2001:db8::1]:7400"
-    one = await resolve_own_addresses(advertised_names(ANY4, ANY6, "n3:7400", "", ()), pytest.fail)
+    one = await resolve_own_addresses(
+        build_advertised_addresses(ANY4, ANY6, "n3:7400", "", ()), pytest.fail
+    )
     assert one.gossip == "192.0.2.1:7400"
     with raises_kind(BindError, "local-address", "n4", "fe80::1"):
-        await resolve_own_addresses(advertised_names(ANY4, ANY6, "n4:7400", "", ()), pytest.fail)
-    alone = advertised_names(ANY4, ANY6, "localhost:7400", "", ())
+        await resolve_own_addresses(
+            build_advertised_addresses(ANY4, ANY6, "n4:7400", "", ()), pytest.fail
+        )
+    alone = build_advertised_addresses(ANY4, ANY6, "localhost:7400", "", ())
     assert (await resolve_own_addresses(alone, pytest.fail)).gossip == "[::1]:7400"

@@ -25,7 +25,7 @@ def replay(events: str) -> list[str]:
             case "probe":
                 paths.record_probe_sent(PEER, ADDRESS)
             case "datagram":
-                paths.datagram_received(PEER)
+                paths.record_datagram_and_get_address(PEER)
             case "frame":
                 paths.record_tcp_received(PEER, now)
             case "failure":
@@ -78,7 +78,7 @@ def test_timeouts_report_dropped_tcp_on_an_idle_link_within_ten_seconds() -> Non
         KEEPALIVE["TCP_KEEPIDLE"] + KEEPALIVE["TCP_KEEPINTVL"] * KEEPALIVE["TCP_KEEPCNT"]
     ) * SECOND
     while (now := now + int(DIAL_TIMEOUT_S * SECOND)) <= 10 * SECOND:
-        paths.datagram_received(peer)
+        paths.record_datagram_and_get_address(peer)
         paths.record_tcp_failure(peer, "timeout", now)
         now += DIAL_AGAIN_US + CHECK_AGAIN_US
     assert [problem.kind for problem in paths.path_problems(10 * SECOND)] == ["tcp-blocked"]

@@ -19,7 +19,7 @@ from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, P
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.storage.health import DiskHealth
-from cluster.runtime.storage.store import Later, Store, WriteBatch
+from cluster.runtime.storage.store import CallLater, Store, WriteBatch
 from cluster.values.members import NodeId
 from cluster.values.versions import Record, Sibling, Versions, scan_position
 from tests.runtime.failures import raises_kind
@@ -46,7 +46,7 @@ class Disk:
         self.refused: list[tuple[int, str]] = []
         self.corruptions: list[tuple[str, int, int]] = []
 
-    def start(self, later: Later | None = None) -> None:
+    def start(self, later: CallLater | None = None) -> None:
         wake = asyncio.get_running_loop().call_soon_threadsafe
         self.store.start(
             lambda run: run(),
@@ -419,7 +419,7 @@ def test_stale_directory_is_rejected_until_it_is_explicitly_accepted(
     tmp_path: Path,
 ) -> None:
     store = Store(tmp_path, "n1", "test", 64)
-    store.mark_stale()
+    store.mark_as_outdated_copy()
     store.close()
     with raises_kind(StoreError, "older-copy", "n1", "--data"):
         Store(tmp_path, "n1", "test", 64)

@@ -9,10 +9,10 @@ from cluster.analysis.exports import export_elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
 from cluster.sim.clients.keys import KeyLog, jepsen_history
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.trial import Trial
 from cluster.values.crdt import CounterAdd, SetAdd, Update
-from cluster.values.typed_records import update_versions
+from cluster.values.typed_records import apply_crdt_update
 from cluster.values.versions import EMPTY, Versions, put
 
 SEED = 11
@@ -20,7 +20,7 @@ SEED = 11
 
 def test_exported_history_contains_every_operation() -> None:
     print(f"seed {SEED}")
-    trial = Trial(draw_options(SEED, "partitions", 8 * SECOND, 5))
+    trial = Trial(options_from_seed(SEED, "partitions", 8 * SECOND, 5))
     trial.run()
     history = jepsen_history(trial.history)
     asked = pair_with_completions(history)
@@ -42,7 +42,7 @@ def test_reads_of_typed_values_are_exported_as_plain_values() -> None:
         ("add", "s", SetAdd(("x",))),
     ]
     for kind, key, update in changes:
-        held = update_versions(EMPTY, "n1", update, 1, DataConfig())
+        held = apply_crdt_update(EMPTY, "n1", update, 1, DataConfig())
         assert isinstance(held, Versions)
         write = history.begin_operation(1, kind, key, 10, amount=3)
         write.value = "x"
@@ -79,6 +79,6 @@ def test_client_gets_a_new_process_number_after_a_timeout() -> None:
     after = history.begin_operation(1, "write", "k", 30)
     history.end(after, "failed", 40)
     history.begin_operation(2, "write", "k", 35)
-    assert history.counts()["pending"] == 1
+    assert history.counts_by_outcome()["pending"] == 1
     kinds = [(op.process, op.kind) for op in jepsen_history(history)]
     assert kinds == [(0, "invoke"), (0, "info"), (1, "invoke"), (2, "invoke"), (1, "fail")]

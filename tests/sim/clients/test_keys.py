@@ -8,7 +8,7 @@ from cluster.config import DEMO, MS, SECOND
 from cluster.messages import PutRequest
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, KeyLog
 from cluster.sim.invariants.durability import HistoryInvariant
-from cluster.sim.options import draw_options
+from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import World
 from cluster.sim.trial import Trial
 from cluster.values.versions import Sibling, Versions
@@ -23,7 +23,7 @@ def versions(*values: bytes | None) -> Versions:
 
 def test_masterless_history_is_not_linearizable_because_of_siblings() -> None:
     print(f"seed {SEED}")
-    trial = Trial(draw_options(SEED, "partitions", 8 * SECOND, 5))
+    trial = Trial(options_from_seed(SEED, "partitions", 8 * SECOND, 5))
     trial.run()
     found = check_linearizable(trial.history.operations.values())
     assert found.result == "no"
@@ -49,7 +49,7 @@ def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:
     gave_up = op.ended
     assert (op.outcome, op.may_have_applied) == ("maybe", True)
     world.resume("n1")
-    assert world.until(lambda: op.outcome == "ok", 10 * SECOND)
+    assert world.run_until(lambda: op.outcome == "ok", 10 * SECOND)
     assert (op.node, op.ended, op.gave_up_at) == ("n1", world.now, gave_up)
     assert op.ended > gave_up
 
@@ -72,7 +72,7 @@ def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() ->
     assert not log.complete
     assert list(log.operations.values()) == log.changes["r1"] == [first, open_]
     assert log.find_write("r1", second.value) is None
-    assert log.waiting_since() == 3
+    assert log.oldest_pending_start() == 3
 
 
 def test_logged_operation_converts_to_a_plain_client_operation() -> None:

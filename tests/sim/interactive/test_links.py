@@ -12,16 +12,16 @@ from msgspec.structs import fields, replace
 import masterless
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Play, Replay, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Replay, Setup
 from cluster.sim.interactive.links import (
     DEFAULT_SETUP,
     MAY_DIFFER,
     RANGES,
-    Link,
     LinkError,
+    ReplayLink,
     format_link,
-    link_notice,
     parse_link,
+    replay_notice_text,
     simulator_fingerprint,
 )
 from cluster.sim.interactive.manual_requests import ManualRequest
@@ -38,7 +38,7 @@ QUIET = replace(DEFAULT_SETUP, nodes=3, rooms=0, answers_per_s=0)
 def play(session: WatchSession, seconds: float) -> list[Fact]:
     facts: list[Fact] = []
     while True:
-        response = session.handle_command(Play(START + round(seconds * SECOND), SECOND))
+        response = session.handle_command(AdvanceTime(START + round(seconds * SECOND), SECOND))
         facts += response.facts
         if not response.behind:
             return facts
@@ -65,7 +65,7 @@ def test_a_link_written_by_hand_is_parsed() -> None:
 @given(st.text(TYPED, min_size=1), st.text(TYPED), st.integers(0, 1_800 * SECOND))
 def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> None:
     put = ManualRequest(-1, "put", NodeId("n2"), key.encode(), value.encode(), w=1)
-    link = Link(replace(QUIET, replicas=2), ((START + at, put),), START + at, "abc", "ring")
+    link = ReplayLink(replace(QUIET, replicas=2), ((START + at, put),), START + at, "abc", "ring")
     assert parse_link(f"#{format_link(link)}") == link
 
 
@@ -76,15 +76,15 @@ def test_a_shared_run_gives_the_same_facts() -> None:
     facts += first.handle_command(ManualRequest(1, "put", NodeId("n1"), b"a b", b"c")).facts
     facts += play(first, 2.5) + first.handle_command(ManualFault("kill", "n3")).facts
     facts += play(first, 4)
-    assert play(opened(f"#{format_link(Link(QUIET, first.actions))}"), 4) == facts
+    assert play(opened(f"#{format_link(ReplayLink(QUIET, first.timed_actions))}"), 4) == facts
 
 
 def test_step_choices_apply_in_order_whatever_their_times() -> None:
     session = opened("#nodes=3&rooms=0&answers_per_s=0&at=9&do=4+step&do=5+put+n1+k+v&do=6+deliver")
     facts, until = play(session, 9), session.simulation.world.now
-    assert len(session.actions) == 3
+    assert len(session.timed_actions) == 3
     assert until < START + 5 * SECOND
-    again = opened(f"#{format_link(Link(QUIET, session.actions, until))}")
+    again = opened(f"#{format_link(ReplayLink(QUIET, session.timed_actions, until))}")
     assert play(again, 9) == facts
     assert not session.handle_command(StepCommand("run")).refused
 
@@ -95,14 +95,16 @@ def test_the_first_action_of_the_user_discards_the_rest_of_the_link() -> None:
     play(session, 1)
     session.handle_command(ManualFault("kill", "n3"))
     play(session, 2.1)
-    assert session.actions == ((START + SECOND, ManualFault("kill", "n3")),)
+    assert session.timed_actions == ((START + SECOND, ManualFault("kill", "n3")),)
 
 
 def test_an_impossible_action_is_reported_and_skipped() -> None:
     session = opened("#nodes=3&do=0.1+kill+n9&do=0.2+kill+n2")
-    assert session.handle_command(Play(START + SECOND, 60 * SECOND)).rejection == "unknown-node"
+    assert (
+        session.handle_command(AdvanceTime(START + SECOND, 60 * SECOND)).rejection == "unknown-node"
+    )
     play(session, 0.3)
-    assert [action for _, action in session.actions] == [ManualFault("kill", "n2")]
+    assert [action for _, action in session.timed_actions] == [ManualFault("kill", "n2")]
 
 
 @pytest.mark.parametrize("subject", ["", ">", "n1,n2", "n1,>"])
@@ -111,7 +113,7 @@ def test_a_malformed_fault_neither_crashes_nor_invents_a_node(verb: str, subject
     session = opened(f"#nodes=3&rooms=0&do=0+{verb}+{subject}")
     play(session, 0.001)
     assert list(session.simulation.world.hosts) == ["n1", "n2", "n3"]
-    assert bool(session.actions) == (verb == "partition" and "n1" in subject)
+    assert bool(session.timed_actions) == (verb == "partition" and "n1" in subject)
 
 
 def test_a_request_can_use_a_node_that_joins_later() -> None:
@@ -155,8 +157,12 @@ def test_every_number_of_a_setup_has_a_limit() -> None:
 
 def test_another_fingerprint_gives_a_warning() -> None:
     ours = simulator_fingerprint()
-    assert link_notice(parse_link("#sim=00000000"), ours) == MAY_DIFFER
-    assert link_notice(parse_link(f"#sim={ours}"), ours) == link_notice(Link(), ours) == ""
+    assert replay_notice_text(parse_link("#sim=00000000"), ours) == MAY_DIFFER
+    assert (
+        replay_notice_text(parse_link(f"#sim={ours}"), ours)
+        == replay_notice_text(ReplayLink(), ours)
+        == ""
+    )
 
 
 @pytest.mark.parametrize(
@@ -172,6 +178,6 @@ def test_sim_rejects_an_unusable_link(
 def test_sim_prints_the_warning_because_other_notices_can_replace_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(sim, "can_draw", lambda: False)
+    monkeypatch.setattr(sim, "is_ansi_terminal", lambda: False)
     masterless.main(["sim", "#sim=00000000&do=1+kill+n9"])
     assert MAY_DIFFER in capsys.readouterr().err

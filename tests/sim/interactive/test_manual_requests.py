@@ -9,7 +9,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, OperationFinished
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.sim.interactive.commands import ManualFault, Play, Rewind, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Rewind, Setup
 from cluster.sim.interactive.manual_requests import (
     TIMEOUT_US,
     ManualRequest,
@@ -35,7 +35,7 @@ class User:
 
     def play_until(self, until: int, thin: int = 1) -> None:
         while True:
-            answer = self.session.handle_command(Play(until, 10 * SECOND, thin))
+            answer = self.session.handle_command(AdvanceTime(until, 10 * SECOND, thin))
             self.facts += answer.facts
             self.results += answer.results
             if not answer.behind:
@@ -64,10 +64,10 @@ def test_second_put_replaces_the_first_and_survives_a_rewind() -> None:
     assert [sibling.value for sibling in response.versions.siblings] == [b"two"]
     stored = user.session.handle_command(ReplicaQuery(b"cat", response.replicas)).stored
     assert list(stored.values()) == [response.versions] * len(response.replicas)
-    end, digest = user.now, user.session.simulation.world.digest()
+    end, digest = user.now, user.session.simulation.world.state_digest()
     user.session.handle_command(Rewind(end))
     user.play_until(end)
-    assert user.session.simulation.world.digest() == digest
+    assert user.session.simulation.world.state_digest() == digest
 
 
 @pytest.mark.parametrize("nodes", [5, pytest.param(100, marks=pytest.mark.slow)])

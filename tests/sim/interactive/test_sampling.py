@@ -20,7 +20,7 @@ from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.panels.matrix_groups import group_nodes_to_fit
 from tui.screens.ring.screen import paint as paint_ring
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.model import ClusterView
 
 
@@ -41,7 +41,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
             assert fact.payload.sender in watched
     view = fold(ClusterView(), facts)
     assert len(view.nodes) == 120
-    assert len(agreement(view, view.at).observers) == WATCHED
+    assert len(member_agreement(view, view.at).observers) == WATCHED
     assert view.sample is not None
     assert (view.sample.nodes, view.sample.agreeing, view.sample.views) == (120, 120, 1)
     healthy = view

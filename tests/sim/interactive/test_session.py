@@ -20,12 +20,12 @@ from cluster.facts import (
     WorkloadCounted,
 )
 from cluster.sim.interactive.commands import (
+    AdvanceTime,
     ManualFault,
-    Play,
     Rewind,
     Setup,
+    SimResponse,
     StepOnce,
-    WatchResponse,
 )
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -41,7 +41,7 @@ def play(watch: WatchSession, until: int, thin: int = 1) -> list[Fact]:
     """Run the simulation until the given time, and return the events that it reported."""
     facts: list[Fact] = []
     while True:
-        answer = watch.handle_command(Play(until, LONG_US, thin))
+        answer = watch.handle_command(AdvanceTime(until, LONG_US, thin))
         facts += answer.facts
         if not answer.behind:
             assert answer.now >= until
@@ -50,10 +50,10 @@ def play(watch: WatchSession, until: int, thin: int = 1) -> list[Fact]:
 
 def digest(watch: WatchSession) -> str:
     """Return the digest of the simulation's state."""
-    return watch.simulation.world.digest()
+    return watch.simulation.world.state_digest()
 
 
-def do(watch: WatchSession, verb: str, name: str = "") -> WatchResponse:
+def do(watch: WatchSession, verb: str, name: str = "") -> SimResponse:
     """Send a command that must be accepted."""
     answer = watch.handle_command(ManualFault(verb, name))
     assert not answer.refused, answer.refused

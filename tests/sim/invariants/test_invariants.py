@@ -21,7 +21,7 @@ from cluster.facts import (
 )
 from cluster.messages import WriteResponse
 from cluster.sim.clients.keys import KeyLog
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
 from cluster.sim.invariants.durability import (
     HistoryInvariant,
@@ -55,7 +55,7 @@ class Injected:
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
         return self.lost
 
-    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
+    def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, TimedFault]]:
         return []
 
 
@@ -217,7 +217,7 @@ def acknowledge_too_early() -> InvariantBrokenError:
     write = (PutRecord(partition, RAW, Record(versions)),)
     made.hosts[N1].disk.durable.apply(write)
     # n2 has received the write, but hasn't persisted it yet.
-    made.hosts[N2].disk.persist(Persist(999, write))
+    made.hosts[N2].disk.enqueue_and_check_idle(Persist(999, write))
     error = finds("durability", lambda: answers.wrote(op, response))
     made.hosts[N2].disk.durable.apply(write)
     answers.wrote(op, response)
@@ -233,9 +233,9 @@ def test_rejected_write_that_becomes_visible_is_detected() -> None:
     answers = judge_of_answers(world(1))
     op = answers.log.begin_operation(1, "write", KEY, 0)
     answers.check_key(KEY, held(sibling(op.value.encode())), "read 2")
-    answers.check_all({})
+    answers.check_final_state({})
     op.outcome = "failed"
-    finds("outcome", lambda: answers.check_all({}))
+    finds("outcome", lambda: answers.check_final_state({}))
     finds("outcome", lambda: answers.check_key(KEY, held(sibling(op.value.encode())), "read 3"))
 
 
@@ -322,9 +322,9 @@ def lose_a_write_from_the_history() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
     invariant = HistoryInvariant(judged(log=history))
-    error = finds("judged", lambda: invariant.check_all({KEY: EMPTY}))
+    error = finds("judged", lambda: invariant.check_final_state({KEY: EMPTY}))
     excusing = HistoryInvariant(judged(log=history, lost=True))
-    excusing.check_all({KEY: EMPTY})
+    excusing.check_final_state({KEY: EMPTY})
     assert excusing.excused == 1
     return error
 
@@ -339,11 +339,11 @@ def show_an_unwritten_value() -> InvariantBrokenError:
     history = KeyLog()
     value = acknowledged(history)
     invariant = HistoryInvariant(judged(log=history))
-    invariant.check_all({KEY: held(sibling(value))})
+    invariant.check_final_state({KEY: held(sibling(value))})
     assert invariant.measures is not None
     assert (invariant.measures.acknowledged, invariant.measures.lost_count) == (1, 0)
     strange = held(sibling(value), sibling(b"junk", "n2.1.1"))
-    return finds("judged", lambda: invariant.check_all({KEY: strange}))
+    return finds("judged", lambda: invariant.check_final_state({KEY: strange}))
 
 
 def test_history_check_detects_an_unexplained_value() -> None:
@@ -373,7 +373,7 @@ def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     put_it = Persist(999, (PutRecord(partition, RAW, record),))
     drop = Persist(1_000, (DropRecord(partition, RAW),))
     host = made.hosts[N1]
-    host.disk.persist(put_it)
+    host.disk.enqueue_and_check_idle(put_it)
     invariant = SafeDeletionInvariant(judged(made))
     finds("deletion", lambda: invariant.on_persist(host, drop))
     made.hosts[owners[0]].disk.durable.apply(put_it.writes)
@@ -405,7 +405,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
     error = finds("readable", lambda: invariant.on_fact(changed))
     partition = partition_of(RAW, DEMO.ring.partitions)
     record = Record(held(sibling(op.value.encode())))
-    made.hosts[N1].disk.persist(Persist(999, (PutRecord(partition, RAW, record),)))
+    made.hosts[N1].disk.enqueue_and_check_idle(Persist(999, (PutRecord(partition, RAW, record),)))
     invariant.on_fact(changed)
     return error
 

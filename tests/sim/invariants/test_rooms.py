@@ -12,7 +12,7 @@ from cluster.rooms.quiz_state import Quiz, encode_quiz
 from cluster.rooms.router import RoomRouter
 from cluster.rooms.runner import RoomRunner
 from cluster.rooms.service import RoomService
-from cluster.sim.options import FaultsName, draw_options
+from cluster.sim.options import FaultProfile, options_from_seed
 from cluster.sim.trial import run_trial
 from cluster.values.rooms import Token
 
@@ -20,12 +20,12 @@ ROOMS = 12
 SEEDS = range(1, 9)
 
 
-def first_broken(faults: FaultsName, known: int = 1) -> str:
+def first_broken(faults: FaultProfile, known: int = 1) -> str:
     """Run seeds until one violates an invariant, and return that invariant's name. The seed `known`
     runs first, because it has caused a violation before.
     """
     for seed in (known, *SEEDS):
-        broken = run_trial(draw_options(seed, faults, 14 * SECOND, rooms=ROOMS)).broken
+        broken = run_trial(options_from_seed(seed, faults, 14 * SECOND, rooms=ROOMS)).broken
         if broken is not None:
             print(seed, broken.message)
             return broken.check
@@ -57,7 +57,7 @@ def test_reused_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
         out = getattr(self, "_out")  # noqa: B009
         return Token(7, out.name, out.epoch)
 
-    monkeypatch.setattr(RoomClaims, "_next_token", same)
+    monkeypatch.setattr(RoomClaims, "_next_fencing_token", same)
     assert first_broken("churn") == "tokens"
 
 
@@ -66,7 +66,7 @@ def test_room_that_is_never_restarted_is_detected(monkeypatch: pytest.MonkeyPatc
     def blind(_self: RoomService) -> None:
         return None
 
-    monkeypatch.setattr(RoomService, "_review_placement", blind)
+    monkeypatch.setattr(RoomService, "_reconcile_placement", blind)
     assert first_broken("kills", known=6) in ("names", "liveness")
 
 
@@ -74,11 +74,11 @@ def test_ignored_fencing_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> N
     def forgetful(_self: RoomRouter, _room: str, _token: Token) -> None:
         return None
 
-    monkeypatch.setattr(RoomRouter, "_record_token", forgetful)
+    monkeypatch.setattr(RoomRouter, "_record_fencing_token", forgetful)
     assert first_broken("vanish") == "fences"
 
 
 @pytest.mark.slow
 def test_question_without_a_timer_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(RoomRunner, "set_timers", lambda _self, _process: None)
+    monkeypatch.setattr(RoomRunner, "restore_timers", lambda _self, _process: None)
     assert first_broken("kills") in ("names", "liveness")

@@ -14,7 +14,7 @@ from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
 from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update
 from cluster.values.members import NodeId
-from cluster.values.typed_records import update_versions
+from cluster.values.typed_records import apply_crdt_update
 from cluster.values.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
 from tests.sim.invariants.test_invariants import judged
@@ -27,7 +27,7 @@ def made(*updates: Update) -> Versions:
     """Return the versions of a key after these updates."""
     held = EMPTY
     for update in updates:
-        after = update_versions(held, "n1.1.1", update, 0, DataConfig())
+        after = apply_crdt_update(held, "n1.1.1", update, 0, DataConfig())
         assert isinstance(after, Versions)
         held = after
     return held
@@ -130,8 +130,8 @@ def test_updates_whose_replicas_were_all_destroyed_are_excused_and_counted() -> 
 def test_lost_acknowledged_element_is_detected() -> None:
     story = Story()
     op = story.did("add", amount=2, after={"a": 1})
-    story.holds(*op.elements)
-    finds(lambda: story.holds(op.elements[0]), "element-lost", "n3")
+    story.holds(*op.set_elements)
+    finds(lambda: story.holds(op.set_elements[0]), "element-lost", "n3")
 
 
 def test_element_may_be_missing_only_after_a_removal_that_could_observe_it() -> None:
@@ -143,17 +143,17 @@ def test_element_may_be_missing_only_after_a_removal_that_could_observe_it() -> 
     finds(story.holds, "element-lost")
     story.did("remove", value=op.value)
     story.holds()
-    story.holds(*op.elements)
+    story.holds(*op.set_elements)
 
 
 def test_element_must_stay_removed_after_an_observed_removal() -> None:
     story = Story()
     op = story.did("add", after={"a": 1})
     story.did("remove", value=op.value, after={"b": 1})
-    story.holds(*op.elements)  # The removal hasn't seen this addition, so the addition wins.
+    story.holds(*op.set_elements)  # The removal hasn't seen this addition, so the addition wins.
     story.did("remove", value=op.value, after={"a": 1, "b": 2})
     story.holds()
-    finds(lambda: story.holds(*op.elements), "element-resurrected", SET)
+    finds(lambda: story.holds(*op.set_elements), "element-resurrected", SET)
 
 
 def test_indeterminate_element_may_be_present_or_absent() -> None:
@@ -161,7 +161,7 @@ def test_indeterminate_element_may_be_present_or_absent() -> None:
     op = story.did("add")
     story.did("remove", value=op.value, after={"b": 1})
     story.holds()
-    story.holds(*op.elements)
+    story.holds(*op.set_elements)
 
 
 def test_element_that_was_never_added_is_detected() -> None:
@@ -174,11 +174,11 @@ def test_rejected_element_is_detected_even_in_earlier_reads() -> None:
     story = Story()
     op = story.did("add")
     read = story.history.begin_operation(1, "read", SET, 1)
-    story.invariant.was_told(read, ReadResponse(made(SetAdd(op.elements)), PROOF, 2))
+    story.invariant.was_told(read, ReadResponse(made(SetAdd(op.set_elements)), PROOF, 2))
     story.holds()
     op.outcome = "failed"
     finds(story.holds, "rejected-write-visible", str(read.number))
-    finds(lambda: story.holds(*op.elements), "rejected-write-visible")
+    finds(lambda: story.holds(*op.set_elements), "rejected-write-visible")
 
 
 def test_counter_with_the_wrong_type_is_detected() -> None:
@@ -195,7 +195,11 @@ def test_set_implementation_satisfies_the_invariant() -> None:
     story = Story()
     first = story.did("add", amount=2)
     second = story.did("add")
-    changes = (SetAdd(first.elements), SetAdd(second.elements), SetRemove((first.elements[0],)))
+    changes = (
+        SetAdd(first.set_elements),
+        SetAdd(second.set_elements),
+        SetRemove((first.set_elements[0],)),
+    )
     removal = story.did("remove", value=first.value)
     for op, end in zip((first, second, removal), (1, 2, 3), strict=True):
         op.outcome, op.acked_by = "ok", PROOF
@@ -210,7 +214,7 @@ def test_wording_of_violations() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})
     added = story.did("add", after={"a": 1})
-    (element,) = added.elements
+    (element,) = added.set_elements
     messages = [
         finds(lambda: story.counts(7), "counter-out-of-range", low=5, high=5),
         finds(

@@ -5,14 +5,14 @@ from __future__ import annotations
 from cluster.config import SECOND, ArchitectureName
 from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
-from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
 from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
 
 
-def action(simulation: WatchedWorld, line: str) -> UserAction:
+def action(simulation: InteractiveSim, line: str) -> UserAction:
     """Parse `put NODE KEY VALUE`, `get NODE KEY`, a fault or a step command."""
     verb, *words = line.split()
     if verb == "put" or verb == "get":
@@ -22,12 +22,12 @@ def action(simulation: WatchedWorld, line: str) -> UserAction:
     return ManualFault(ORDERS[verb], ",".join(words)) if verb in ORDERS else parse_step(line)
 
 
-def play(simulation: WatchedWorld, script: str) -> StepState:
+def play(simulation: InteractiveSim, script: str) -> StepState:
     """Run semicolon-separated commands, and return the state of step mode, in which the user
     delivers or drops each message.
     """
     for line in script.split(";"):
-        simulation.act(action(simulation, line))
+        simulation.apply_action(action(simulation, line))
     state = simulation.stepper.state()
     assert state is not None
     return state
@@ -35,15 +35,15 @@ def play(simulation: WatchedWorld, script: str) -> StepState:
 
 def stepping(
     architecture: ArchitectureName = "masterless", seed: int = 1, answers_per_s: float = 0
-) -> WatchedWorld:
+) -> InteractiveSim:
     """Return a simulated five-node cluster that is paused for message-by-message stepping.
 
     The key `cat` has the value `old`. In the `masterless` architecture, the key's replicas are on
     n4, n5 and n3.
     """
-    simulation = WatchedWorld(Setup(seed, 5, "calm", 0, 0, architecture, answers_per_s))
+    simulation = InteractiveSim(Setup(seed, 5, "calm", 0, 0, architecture, answers_per_s))
     simulation.world.run(START + 4 * SECOND)
-    simulation.act(action(simulation, "put n4 cat old"))
+    simulation.apply_action(action(simulation, "put n4 cat old"))
     simulation.world.run(START + 5 * SECOND)
     simulation.requests.take_results()
     play(simulation, "step")

@@ -18,10 +18,10 @@ from cluster.effects import Send
 from cluster.inputs import Input, LinkClosed, Received
 from cluster.messages import KINDS, Refusal, WriteResponse
 from cluster.node import Node
-from cluster.sim.interactive.commands import Play, Rewind, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
 from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.manual_requests import ManualRequest
-from cluster.sim.interactive.session import WatchedWorld, WatchSession
+from cluster.sim.interactive.session import InteractiveSim, WatchSession
 from cluster.sim.simulator import START
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -43,7 +43,7 @@ def waiting(state: StepState) -> list[tuple[str, str, str]]:
     return [(message.sender, message.receiver, message.kind) for message in state.messages]
 
 
-def on_disk(simulation: WatchedWorld) -> dict[str, tuple[str, ...]]:
+def on_disk(simulation: InteractiveSim) -> dict[str, tuple[str, ...]]:
     partition = partition_of(b"cat", simulation.world.config.ring.partitions)
     hosts = simulation.world.hosts.items()
     records = {
@@ -59,9 +59,9 @@ def on_disk(simulation: WatchedWorld) -> dict[str, tuple[str, ...]]:
 def test_time_stands_still_until_a_step() -> None:
     simulation = stepping()
     play(simulation, "put n4 cat new; deliver")
-    digest, now = simulation.world.digest(), simulation.world.now
-    assert not simulation.advance(Play(now + SECOND, SECOND))
-    assert (simulation.world.digest(), simulation.world.now) == (digest, now)
+    digest, now = simulation.world.state_digest(), simulation.world.now
+    assert not simulation.try_advance(AdvanceTime(now + SECOND, SECOND))
+    assert (simulation.world.state_digest(), simulation.world.now) == (digest, now)
 
 
 def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
@@ -85,12 +85,12 @@ def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
 def test_held_message_stays_held_until_its_connection_times_out() -> None:
     simulation = stepping()
     play(simulation, "put n4 cat new; deliver; hold n4 n3 write")
-    simulation.act(StepCommand("run"))
+    simulation.apply_action(StepCommand("run"))
     simulation.world.run(simulation.world.now + SECOND // 10)
     assert on_disk(simulation)["n5"] == ("new",)
     state = play(simulation, "step")
     assert [m.fate for m in state.messages] == ["held"]
-    state = play(simulation, state.fire_command(len(state.timers) - 1).text)
+    state = play(simulation, state.fire_timer_command(len(state.timers) - 1).text)
     assert "the n4-n3 connection timed out" in state.sentence
     assert ("n4", "n3", "write") not in waiting(state)
 
@@ -141,11 +141,11 @@ def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:
     "line", ["back", "deliver", "fire", "step", "drop n9 n1 write", "drop n1 n1 *", "probe n1 n1"]
 )
 def test_rejected_command_changes_nothing(line: str) -> None:
-    simulation = WatchedWorld(Setup(1, 3))
-    before = play(simulation, "step"), list(simulation.done), simulation.world.digest()
+    simulation = InteractiveSim(Setup(1, 3))
+    before = play(simulation, "step"), list(simulation.done), simulation.world.state_digest()
     with pytest.raises(FaultRefusedError):
         play(simulation, line)
-    assert (simulation.stepper.state(), simulation.done, simulation.world.digest()) == before
+    assert (simulation.stepper.state(), simulation.done, simulation.world.state_digest()) == before
 
 
 def test_command_that_can_never_match_is_rejected() -> None:
@@ -161,7 +161,7 @@ def test_command_that_can_never_match_is_rejected() -> None:
 
 
 def test_step_mode_waits_until_the_cluster_has_formed() -> None:
-    simulation = WatchedWorld(Setup(1, 5))
+    simulation = InteractiveSim(Setup(1, 5))
     state = play(simulation, "step; put n1 cat new")
     while state.messages:
         state = play(simulation, "deliver")
@@ -211,28 +211,28 @@ def test_invalid_text_is_rejected(text: str) -> None:
 def test_gate_that_stops_nothing_keeps_the_run() -> None:
     digests = set()
     for is_open in (False, True):
-        simulation = WatchedWorld(Setup(3, 3, "kills", 10 * SECOND, rooms=2))
+        simulation = InteractiveSim(Setup(3, 3, "kills", 10 * SECOND, rooms=2))
         simulation.world.run(START + 5_000)
         if is_open:
-            simulation.stepper.gate.open()
-        simulation.act(action(simulation, "put n1 cat new"))
+            simulation.stepper.gate.start_intercepting()
+        simulation.apply_action(action(simulation, "put n1 cat new"))
         simulation.world.run(START + 9 * SECOND)
-        digests.add(simulation.world.digest())
+        digests.add(simulation.world.state_digest())
     assert len(digests) == 1
 
 
 def test_rewind_repeats_the_choices() -> None:
     session = WatchSession(Setup(1, 3, rooms=0, answers_per_s=0))
-    while session.handle_command(Play(START + SECOND, SECOND)).behind:
+    while session.handle_command(AdvanceTime(START + SECOND, SECOND)).behind:
         pass
     state = play(
         session.simulation, "step; put n1 cat new; deliver; drop n1 * write; back; deliver"
     )
-    now, digest = session.simulation.world.now, session.simulation.world.digest()
+    now, digest = session.simulation.world.now, session.simulation.world.state_digest()
     session.handle_command(Rewind(now))
-    while (response := session.handle_command(Play(now, SECOND))).behind:
+    while (response := session.handle_command(AdvanceTime(now, SECOND))).behind:
         pass
-    assert (response.stepping, session.simulation.world.digest()) == (state, digest)
+    assert (response.stepping, session.simulation.world.state_digest()) == (state, digest)
 
 
 # --- random choices in every architecture ----------------------------------------------------------
@@ -256,7 +256,7 @@ class Witness:
         monkeypatch.setattr(Node, "handle", record)
 
     def check(
-        self, sentence: str, before: dict[str, tuple[str, ...]], simulation: WatchedWorld
+        self, sentence: str, before: dict[str, tuple[str, ...]], simulation: InteractiveSim
     ) -> int:
         """Check each statement in the description of a step against the recorded packets and the
         disks, and return the number of statements checked.
@@ -296,7 +296,7 @@ class Witness:
         return statements + len(written)
 
 
-def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
+def choose(rng: Random, simulation: InteractiveSim, state: StepState) -> str:
     roll, node = rng.random(), f"n{rng.randint(1, 5)}"
     down = [name for name, host in simulation.world.hosts.items() if host.node is None]
     if roll < (0.2 if down else 0.04):
@@ -306,7 +306,7 @@ def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
         return "fire"
     if free := [message for message in state.messages if not message.behind]:
         verbs: list[StepVerb] = ["deliver", "drop", "hold"]
-        return rng.choice(free).command(rng.choices(verbs, (8, 1, 1))[0]).text
+        return rng.choice(free).to_command(rng.choices(verbs, (8, 1, 1))[0]).text
     # A probe advances the simulated time, which a cluster needs in order to elect a new master.
     if (
         (roll < 0.25 or state.progress.startswith("failed"))
@@ -317,7 +317,7 @@ def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
     return rng.choice((f"put {node} cat v{state.steps}", f"get {node} cat"))
 
 
-def check_forecast(simulation: WatchedWorld, state: StepState) -> None:
+def check_forecast(simulation: InteractiveSim, state: StepState) -> None:
     """Perform the read whose result step mode predicts, check that the prediction was correct, and
     undo the read.
     """
@@ -326,14 +326,14 @@ def check_forecast(simulation: WatchedWorld, state: StepState) -> None:
     )
     if match is not None:
         node, number = NodeId(match[2]), len(simulation.done) + 1
-        simulation.act(ManualRequest(number, "get", node, b"cat", r=int(bool(match[1]))))
+        simulation.apply_action(ManualRequest(number, "get", node, b"cat", r=int(bool(match[1]))))
         requests = [m for m in state_of(simulation).messages if m.kind == "request"]
-        replies = play(simulation, requests[-1].command("deliver").text).messages
+        replies = play(simulation, requests[-1].to_command("deliver").text).messages
         assert f"reply: {match[3]}" in [m.label for m in replies if m.sender == node]
         play(simulation, "back; back")
 
 
-def state_of(simulation: WatchedWorld) -> StepState:
+def state_of(simulation: InteractiveSim) -> StepState:
     state = simulation.stepper.state()
     assert state is not None
     return state
@@ -345,7 +345,7 @@ def walk(
     simulation, witness, rng = stepping(architecture, seed, 10), Witness(monkeypatch), Random(seed)
     statements = 0
     for _ in range(steps):
-        state, digest = simulation.stepper.state(), simulation.world.digest()
+        state, digest = simulation.stepper.state(), simulation.world.state_digest()
         assert state is not None
         before, line = on_disk(simulation), choose(rng, simulation, state)
         witness.inputs, witness.sent = [], []
@@ -355,17 +355,19 @@ def walk(
         assert not stepped.key or shown == on_disk(simulation)
         if rng.random() < 0.15:
             check_forecast(simulation, stepped)
-            assert (play(simulation, "back"), simulation.world.digest()) == (state, digest), line
+            assert (play(simulation, "back"), simulation.world.state_digest()) == (state, digest), (
+                line
+            )
     assert statements >= steps // 4
-    simulation.act(StepCommand("run"))
+    simulation.apply_action(StepCommand("run"))
     monkeypatch.undo()
-    again = WatchedWorld(simulation.setup)
+    again = InteractiveSim(simulation.setup)
     for at, done in simulation.done:
         again.world.run(at)
-        again.act(done)
+        again.apply_action(done)
     for each in (simulation, again):
         each.world.run(each.world.now + SECOND)
-    assert again.world.digest() == simulation.world.digest(), "undo left a trace"
+    assert again.world.state_digest() == simulation.world.state_digest(), "undo left a trace"
 
 
 @pytest.mark.slow
@@ -395,7 +397,7 @@ def test_delivering_everything_completes_a_write_and_a_read(architecture: Archit
 def test_delivering_every_message_completes_an_operation_under_load(
     architecture: ArchitectureName, seed: int
 ) -> None:
-    random, simulation = Random(seed), WatchedWorld(Setup(seed, 5, architecture=architecture))
+    random, simulation = Random(seed), InteractiveSim(Setup(seed, 5, architecture=architecture))
     simulation.world.run(START + random.randrange(4 * SECOND, 8 * SECOND))
     play(simulation, "step")
     for line, result in [("put n{} cat new", "succeeded"), ("get n{} cat", "returned new")] * 2:

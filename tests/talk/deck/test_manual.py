@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import check
+from talk.check import check_deck
 from talk.deck import vocabulary
 from talk.deck.comments import COMMANDS, TALK_SETTINGS
 from talk.deck.grammar.cue_block import CONTROL_STEPS
 from talk.deck.lint import lint, presenterm_warnings
 from talk.deck.parser import read_deck, read_deck_text
-from talk.deck.vocabulary import LIVES, VERBS, keyword_reference
+from talk.deck.vocabulary import LIVES, VERBS, keyword_reference_lines
 from talk.stage.measures import MEASURES
 from talk.stage.painting import overflow_warnings
 from talk.stage.simulated import SimulatedBackend
@@ -44,13 +44,15 @@ def test_complete_guide_example_has_no_warnings() -> None:
 async def test_guide_example_audits_a_cluster_with_a_dead_node() -> None:
     (text,) = (example for example in EXAMPLES if "\naudit\n" in example)
     deck = read_deck(text, "guide.md", measures=MEASURES)
-    report = await check(deck, SimulatedBackend(1), lambda _slide: None)
+    report = await check_deck(deck, SimulatedBackend(1), lambda _slide: None)
     assert (report.exit_status, [claim.state for claim in report.claims]) == (0, ["held"] * 3)
 
 
 @pytest.mark.wording
 def test_keyword_reference_lists_exactly_the_known_keywords() -> None:
-    listed = "\n".join(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
+    listed = "\n".join(
+        keyword_reference_lines(MEASURES, {name: pair.do for name, pair in PAIRS.items()})
+    )
     names = (*VERBS, *LIVES, *MEASURES, *PAIRS, *CONTROL_STEPS, *COMMANDS, *TALK_SETTINGS)
     assert [name for name in names if name not in listed] == []
     examples = [left for left, _ in vocabulary.COMMENTS]

@@ -281,7 +281,7 @@ def test_predicted_claims_and_hide_are_parsed() -> None:
         ("one view", False),
     ]
     assert slide.cues[0].steps[-1] == Show(None, 8)
-    assert slide.alternates_code
+    assert slide.alternates_code_and_diagram
 
 
 def test_included_file_is_inserted_in_place() -> None:

@@ -129,7 +129,7 @@ class Reader:
                 app.screen.call_later(app.call_later, handled.set)
                 await handled.wait()
         await self.until(lambda: not app.steps.busy)
-        await self.until(lambda: not app.faults.busy)
+        await self.until(lambda: not app.faults.is_injecting)
         await self.until(lambda: app.steps.view or not app.keys.operations.busy)
         await self.until(
             lambda: (

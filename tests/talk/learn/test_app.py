@@ -82,5 +82,5 @@ async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_p
         assert (reader.app.state.selection.screen, reader.app.in_menu) == ("home", False)
         await reader.press("escape")
         assert reader.app.in_menu
-        reader.app.do("back")
+        reader.app.perform_action("back")
         assert reader.app.switching

@@ -9,7 +9,7 @@ from itertools import combinations
 import pytest
 
 from cluster.config import SECOND, RingConfig
-from cluster.store.ring import build_ring, partition_of, score_percent
+from cluster.store.ring import build_ring, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from talk.deck.model import Diagram, line_text
 from talk.learn.backends import SimulatedLessonBackend
@@ -90,9 +90,11 @@ def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
     names = tuple(NodeId(f"n{number}") for number in range(1, 7))
     five, six = (build_ring(names[:n], 64, 3, RingConfig().load_slack).owners for n in (5, 6))
     assert [new[0] for old, new in zip(five, six, strict=True) if old[0] != new[0]] == ["n6"] * 12
-    ranked = (sorted(names[:5], key=partial(score_percent, p), reverse=True) for p in range(64))
+    ranked = (
+        sorted(names[:5], key=partial(rendezvous_score_percent, p), reverse=True) for p in range(64)
+    )
     assert sum({*top[:3]} != {*owners} for top, owners in zip(ranked, five, strict=True)) == 3
-    assert (partition_of(b"dog", 64), score_percent(61, names[5])) == (61, 63)
+    assert (partition_of(b"dog", 64), rendezvous_score_percent(61, names[5])) == (61, 63)
 
 
 async def test_lesson_begins_after_the_initial_transfers() -> None:
@@ -154,7 +156,7 @@ async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes
         state = session.state
         if state.current == 3 and state.is_awaiting_user and not waited:
             waited.append(state.current)
-            backend.play(660 * SECOND)
+            backend.simulate_for(660 * SECOND)
 
     state = await run_lesson(LESSONS[number - 1], backend, on_tick=wait_once)
     assert waited

@@ -45,15 +45,15 @@ number after the value is the write quorum.
 
 async def play(number: int, attempt: str) -> LessonState:
     session = LessonSession(LESSONS[number - 1], SimulatedLessonBackend(1))
-    user, key = LessonUserActions(lambda: session), session.state.step.key
+    user, key = LessonUserActions(lambda: session), session.state.step.tracked_key
     try:
         while session.state.phase == "preparing":
-            await session.pass_time()
+            await session.advance_one_tick()
         for line in f"{attempt}; wait 1".split("; "):
             match line.split():
                 case "wait", seconds:
                     for _ in range(10 * int(seconds)):
-                        await session.pass_time()
+                        await session.advance_one_tick()
                 case "put", node, value, *w:
                     put = KeyOperation("put", key, value, NodeId(node), w=sum(map(int, w)))
                     await user.perform(put, session.performance.view)
@@ -61,7 +61,7 @@ async def play(number: int, attempt: str) -> LessonState:
                     get = KeyOperation("get", key, node=NodeId(node))
                     await user.perform(get, session.performance.view)
                 case verb, *_ if verb in STEP_SYNTAX:
-                    await user.step(parse_step(line))
+                    await user.step_and_describe(parse_step(line))
                 case words:
                     await user.inject(ORDERS[words[0]], *map(NodeId, words[1:]))
     finally:
@@ -80,7 +80,7 @@ async def test_solution_completes_the_challenge_and_a_near_miss_does_not(number:
     assert (await play(number, solution)).is_complete
     failed = await play(number, failure)
     assert failed.has_open_challenge
-    assert failed.has_broken_rule == (number in (11, 14))
+    assert failed.has_failed_challenge == (number in (11, 14))
 
 
 def test_wait_in_step_mode_is_rejected() -> None:
@@ -97,7 +97,7 @@ async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Pa
         assert "good news" in reader.screen
         await reader.press("d", "w", *"cat", "enter", "a", "enter")
         steps = reader.app.steps
-        while steps.view and getattr(steps.view.choice, "kind", "") != "reply":
+        while steps.view and getattr(steps.view.selected_item, "kind", "") != "reply":
             await reader.press("enter")
         await reader.press("enter", "backspace", "x", "space", "1")
         await reader.until(lambda: reader.state.latest_operation)

@@ -21,7 +21,7 @@ def test_step_is_divided_into_text_answers_and_explanation() -> None:
     ]
     assert step.choices[0].feedback == (("Two replicas are left.", ""),)
     assert (len(step.text), len(step.explanation)) == (1, 1)
-    assert (step.instruction, step.key) == ("Kill n3.", "cat")
+    assert (step.instruction, step.tracked_key) == ("Kill n3.", "cat")
     assert step.action is not None
     assert step.action.command_text == "kill n3"
 
@@ -50,7 +50,7 @@ def test_invalid_lesson_is_rejected_with_its_line(old: str, new: str, reported_a
 
 def test_going_back_neither_repeats_an_action_nor_changes_an_answer() -> None:
     state = LessonState(short_lesson())
-    state.end_rebuild()
+    state.end_cluster_rebuild()
     state.begin_action()
     state.end_action(StepOutcome())
     assert state.go_to_next_page()

@@ -23,13 +23,13 @@ async def test_exit_between_actions_starts_a_detour(during_cue: bool, expected: 
     session = LessonSession(short_lesson(), backend)
     try:
         while session.state.next_action == "wait":
-            await session.pass_time()
+            await session.advance_one_tick()
         if during_cue:
             session.advance_lesson()
         backend.exited = frozenset({NodeId("n2")})
         while session.state.next_action == "wait":
-            await session.pass_time()
-        await session.pass_time()
+            await session.advance_one_tick()
+        await session.advance_one_tick()
         assert session.state.next_action == expected
     finally:
         await session.stop()

@@ -31,21 +31,21 @@ def test_deck_wave_names_match_the_simulated_waves() -> None:
 def test_animation_clock_runs_pauses_and_resets() -> None:
     screening = AnimationPlayer(1)
     screening.film = record_broadcast_traces(1, 30)
-    assert screening.playback_us(CALM, 10.0, frozen=False) == 0
-    assert screening.playback_us(CALM, 10.5, frozen=False) == 500_000
-    assert screening.playback_us(CALM, 12.0, frozen=True) == 500_000
-    assert screening.playback_us(CALM, 12.5, frozen=False) == 1_000_000
-    assert screening.playback_us(RING, 13.0, frozen=False) == 0
-    assert screening.playback_us(CALM, 14.0, frozen=False) == 0
-    assert screening.playback_us(ROUND, 15.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 10.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 10.5, frozen=False) == 500_000
+    assert screening.update_position_us(CALM, 12.0, frozen=True) == 500_000
+    assert screening.update_position_us(CALM, 12.5, frozen=False) == 1_000_000
+    assert screening.update_position_us(RING, 13.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 14.0, frozen=False) == 0
+    assert screening.update_position_us(ROUND, 15.0, frozen=False) == 0
 
 
 @pytest.mark.wording
 def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
     mesh = Diagram(KIND, "mesh")
     screening = AnimationPlayer(1)
-    assert screening.playback_us(mesh, 1.0, frozen=False) == 0
-    assert screening.playback_us(mesh, 4.0, frozen=False) == 3_000_000
+    assert screening.update_position_us(mesh, 1.0, frozen=False) == 0
+    assert screening.update_position_us(mesh, 4.0, frozen=False) == 3_000_000
     assert "499 links per peer" in screen_text(mesh, DiagramData(playback_us=3_000_000))
     full = render_diagram(mesh, SCENE, DiagramData(playback_us=DRAWN_US), 100, 30)
     text = "\n".join(full.lines())
@@ -67,11 +67,11 @@ def test_a_full_mesh_fits_every_size() -> None:
 @pytest.mark.wording
 def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     screening = AnimationPlayer(1)
-    assert screening.playback_us(CALM, 1.0, frozen=False) == 0
-    assert screening.playback_us(CALM, 2.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 1.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 2.0, frozen=False) == 0
     assert "simulating" in screen_text(CALM, DiagramData())
     screening.film = record_broadcast_traces(1, 30)
-    assert screening.playback_us(CALM, 9.0, frozen=False) == 0
+    assert screening.update_position_us(CALM, 9.0, frozen=False) == 0
 
 
 @pytest.mark.wording

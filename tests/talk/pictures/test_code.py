@@ -10,8 +10,8 @@ from pygments.token import STANDARD_TYPES
 from talk.pictures.code import PLAIN, highlight_syntax
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.draw.test_colours import COLOURED, FIXED, TEXT_MIN, shown
-from tui.draw.frame import Ink
-from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme, is_known_role
+from tui.draw.frame import CellStyle
+from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme, is_known_colour_role
 
 ROOT = Path(__file__).parents[3]
 FILES = {
@@ -38,8 +38,8 @@ def test_different_tokens_get_different_roles() -> None:
     (parts,) = highlight_syntax(("def of(room), do: :got_it",), "elixir")
     roles = dict(parts)
     assert len({roles["def"], roles["room"], roles[":got_it"]}) == 3
-    assert all(is_known_role(role) for role in roles.values())
-    assert not is_known_role(SYNTAX + "nonsense")
+    assert all(is_known_colour_role(role) for role in roles.values())
+    assert not is_known_colour_role(SYNTAX + "nonsense")
     assert highlight_syntax(("a b",), "") == ([("a b", PLAIN)],)
 
 
@@ -57,5 +57,5 @@ def test_every_syntax_colour_has_enough_contrast(palette: Palette, depth: Colour
     }
     assert len(seen) > 10
     assert set(STANDARD_TYPES.values()) >= {role.removeprefix(SYNTAX) for role in seen}
-    poor = {role: contrast(*shown(theme, Ink(role))) for role in seen}
+    poor = {role: contrast(*shown(theme, CellStyle(role))) for role in seen}
     assert not {role: c for role, c in poor.items() if c < TEXT_MIN[palette]}

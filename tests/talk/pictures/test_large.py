@@ -14,7 +14,7 @@ from cluster.values.members import NodeId
 from talk.pictures.answers import paint_kill_counts, paint_workload_totals
 from talk.pictures.nodes import chart_maximum, paint_nodes
 from talk.pictures.panels import paint_cluster, paint_membership, paint_recovery_timeline
-from talk.pictures.rooms import paint_tiles
+from talk.pictures.rooms import paint_room_tiles
 from tests.tui.picture import assert_known_roles
 from tests.tui.rooms_story import CALM, EMPTYING, HOME_AGAIN, TWINS, fallen, thousand, twins
 from tests.tui.rooms_story import scene_at as rooms_at
@@ -30,7 +30,7 @@ from tests.tui.story import (
     lively,
     scene_at,
 )
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
 from tui.view.model import LAB, ClusterSample, ClusterView
 
@@ -38,14 +38,16 @@ from tui.view.model import LAB, ClusterSample, ClusterView
 def on(frame: Frame, background: str) -> str:
     """Return the text of the cells that have the given background colour, row by row."""
     rows = (
-        "".join(c if ink_at(i).bg == background else " " for c, i in zip(chars, inks, strict=True))
+        "".join(
+            c if style_by_id(i).bg == background else " " for c, i in zip(chars, inks, strict=True)
+        )
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
     )
     return " ".join(" ".join(rows).split())
 
 
 def tiles(scene: Scene, width: int = 114, height: int = 18) -> Frame:
-    frame = paint_tiles(scene, width, height)
+    frame = paint_room_tiles(scene, width, height)
     assert frame is not None
     return frame
 
@@ -87,7 +89,7 @@ def test_duplicate_room_has_two_marked_tiles_and_a_legend() -> None:
 
 
 def test_tiles_are_omitted_for_a_thousand_rooms() -> None:
-    assert paint_tiles(rooms_at(CALM, thousand), 114, 18) is None
+    assert paint_room_tiles(rooms_at(CALM, thousand), 114, 18) is None
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 18), (114, 12), (74, 9)])
@@ -132,7 +134,13 @@ def test_outage_clock_runs_until_an_operation_succeeds() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("glyphs", ["braille", "ascii"])
 def test_pictures_render_at_any_size_and_glyph_set(glyphs: str) -> None:
-    painters = (paint_nodes, paint_tiles, paint_cluster, paint_membership, paint_recovery_timeline)
+    painters = (
+        paint_nodes,
+        paint_room_tiles,
+        paint_cluster,
+        paint_membership,
+        paint_recovery_timeline,
+    )
     for scene in (scene_at(DEAD), rooms_at(EMPTYING, fallen), rooms_at(TWINS, twins)):
         for width, height in ((36, 6), (44, 13), (62, 32), (74, 9), (114, 18), (200, 60)):
             for paint in painters:

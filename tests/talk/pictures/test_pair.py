@@ -10,10 +10,10 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.experiments.pairs.model import PAIRS, Figure, PairRecord, run_experiment
+from cluster.experiments.pairs.model import PAIRS, ExperimentRecord, Metric, run_experiment
 from talk.deck.model import Diagram
 from talk.pictures.big_font import render_large_text
-from talk.pictures.pair import paint_pair
+from talk.pictures.pair import paint_experiment
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.pair_picture import comparable_metrics, unpaired_metrics
@@ -28,14 +28,14 @@ SIZES = [(116, 26), (56, 14)]
 
 
 @cache
-def played(name: str) -> tuple[PairRecord, tuple[str, ...]]:
+def played(name: str) -> tuple[ExperimentRecord, tuple[str, ...]]:
     progress: list[str] = []
     return run_experiment(name, 7, progress.append), tuple(progress)
 
 
 def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str:
     record = played(name)[0]
-    frame = paint_pair(PAIRS[name], width, height, record=record, hide_failures=claimed)
+    frame = paint_experiment(PAIRS[name], width, height, record=record, hide_failures=claimed)
     return "\n".join(frame.lines())
 
 
@@ -44,7 +44,7 @@ def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
 def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> None:
-    frame = paint_pair(PAIRS[name], width, height, record=played(name)[0])
+    frame = paint_experiment(PAIRS[name], width, height, record=played(name)[0])
     assert_golden(f"pair-{name}-{width}x{height}", frame)
 
 
@@ -52,13 +52,15 @@ def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> 
 @pytest.mark.wording
 def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     progress = played("two-masters")[1]
-    frame = paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=progress[:5])
+    frame = paint_experiment(PAIRS["two-masters"], 74, 14, progress_lines=progress[:5])
     assert_golden("pair-playing-74x14", frame)
     text = "\n".join(frame.lines())
     assert "wrong way  all nodes follow master n1" in text
     assert "right way" not in text
     assert "✕" not in text.split("\n", 2)[2], "the outcome is not known yet"
-    late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=progress).lines())
+    late = "\n".join(
+        paint_experiment(PAIRS["two-masters"], 74, 14, progress_lines=progress).lines()
+    )
     assert progress[-1].removeprefix("right way: ") in late, "the newest step is always shown"
 
 
@@ -78,7 +80,7 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
 @pytest.mark.wording
 def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
     record = played("two-masters")[0]
-    frame = paint_pair(PAIRS["two-masters"], 80, 40, record=record)
+    frame = paint_experiment(PAIRS["two-masters"], 80, 40, record=record)
     lines = frame.lines()
     lost, two, three = (
         y for y, line in enumerate(lines) if line.startswith(("acknowledged by", "acknowledged w"))
@@ -94,7 +96,9 @@ def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
 def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
     record = played("two-masters")[0]
     broken = (*record.claims[:-1], replace(record.claims[-1], held=False))
-    frame = paint_pair(PAIRS["two-masters"], width, height, record=replace(record, claims=broken))
+    frame = paint_experiment(
+        PAIRS["two-masters"], width, height, record=replace(record, claims=broken)
+    )
     text = "\n".join(frame.lines())
     assert "✕ BROKEN: election: the majority accepts writes" in text
     assert "✕ 5 of 6 claims held" in text
@@ -129,7 +133,7 @@ def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
     record, progress = played(name)
     for width, height in ((1, 1), (9, 30), (20, 3), (56, 6), (91, 9), (92, 9), (200, 60)):
         for known in (None, record):
-            frame = paint_pair(
+            frame = paint_experiment(
                 PAIRS[name], width, height, record=known, progress_lines=progress, glyphs="ascii"
             )
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
@@ -155,11 +159,11 @@ def test_stage_renders_the_pair_picture() -> None:
 
 
 def test_metrics_with_the_same_unit_share_a_scale() -> None:
-    def rates(*values: float) -> tuple[Figure, ...]:
-        return tuple(Figure(f"load {n}", value, "messages/s") for n, value in enumerate(values))
+    def rates(*values: float) -> tuple[Metric, ...]:
+        return tuple(Metric(f"load {n}", value, "messages/s") for n, value in enumerate(values))
 
     record = replace(played("per-subscriber")[0], wrong=rates(50, 100), right=rates(10, 10))
-    frame = paint_pair(PAIRS["asking-all"], 116, 26, record=record, hide_failures=True)
+    frame = paint_experiment(PAIRS["asking-all"], 116, 26, record=record, hide_failures=True)
     half, whole = (
         max(map(len, re.findall("█+", line))) for line in frame.lines() if "Don't  " in line
     )

@@ -79,7 +79,7 @@ def test_stage_animates_the_quiz_picture() -> None:
     screening = AnimationPlayer(7)
     seen: list[str] = []
     for second in range(3):
-        shown_us = screening.playback_us(live, 100.0 + second, frozen=False)
+        shown_us = screening.update_position_us(live, 100.0 + second, frozen=False)
         playing = DiagramData(playback_us=shown_us, seed=7)
         seen.append("\n".join(render_diagram(live, scene, playing, 90, 20).lines()))
     assert len(set(seen)) == 3

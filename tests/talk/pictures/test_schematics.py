@@ -9,10 +9,10 @@ import pytest
 from talk.deck.model import DeckError, Diagram
 from talk.deck.vocabulary import STOPS
 from talk.pictures.bars import parse_bars
-from talk.pictures.slide import DiagramData, render_diagram, source_label
+from talk.pictures.slide import DiagramData, data_source_label, render_diagram
 from tests.talk.deck.writing import fenced, read
 from tests.tui.picture import assert_known_roles
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
@@ -27,7 +27,9 @@ def draw(words: str, width: int = 74, height: int = 15) -> Frame:
 
 def text_on(frame: Frame, background: str) -> list[str]:
     rows = (
-        "".join(c if ink_at(i).bg == background else " " for c, i in zip(chars, inks, strict=True))
+        "".join(
+            c if style_by_id(i).bg == background else " " for c, i in zip(chars, inks, strict=True)
+        )
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
     )
     return " ".join(rows).split()
@@ -83,7 +85,7 @@ def test_invalid_arguments_are_rejected(words: str) -> None:
 
 @pytest.mark.wording
 def test_source_distinguishes_the_model_from_beam_nodes() -> None:
-    assert source_label(Diagram("matrix"), "recorded") == "Python model · recorded"
-    assert source_label(Diagram("pair", "modulo"), "recorded") == "Python model · simulated"
-    assert source_label(Diagram("beam", "rooms"), "recorded") == "Real BEAM nodes"
-    assert source_label(Diagram("beam"), "", recorded=True) == "Real BEAM nodes · recorded"
+    assert data_source_label(Diagram("matrix"), "recorded") == "Python model · recorded"
+    assert data_source_label(Diagram("pair", "modulo"), "recorded") == "Python model · simulated"
+    assert data_source_label(Diagram("beam", "rooms"), "recorded") == "Real BEAM nodes"
+    assert data_source_label(Diagram("beam"), "", recorded=True) == "Real BEAM nodes · recorded"

@@ -14,7 +14,7 @@ from talk.pictures.svg import (
     update_decoder,
 )
 from tui.draw.frame import Frame
-from tui.draw.svg import TextRun, background, text_runs
+from tui.draw.svg import TextRun, background_hex, text_runs
 from tui.draw.themes import Theme
 
 THEME = Theme("truecolor")
@@ -23,7 +23,7 @@ THEME = Theme("truecolor")
 def drawn(frame: Frame, *rows: int) -> SvgUpdate:
     """Return an update with the given rows of a frame, or with all rows by default."""
     changes = {y: list(text_runs(frame, y, THEME)) for y in rows or range(frame.height)}
-    return SvgUpdate(frame.width, frame.height, background("dark"), "a slide", changes)
+    return SvgUpdate(frame.width, frame.height, background_hex("dark"), "a slide", changes)
 
 
 def test_update_is_length_prefixed() -> None:

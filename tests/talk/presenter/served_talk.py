@@ -10,14 +10,14 @@ from cluster.config import MS, SECOND
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
 from talk.presenter.follower import TalkTimingTracker
-from talk.presenter.model import PresenterCommand, PresenterMoment
+from talk.presenter.model import PresenterCommand, PresenterSnapshot
 from talk.presenter.server import PresenterViewServer
-from talk.presenter.state import presenter_moment
+from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.measures import MEASURES
-from talk.stage.performance import Performance
-from talk.stage.simulated import PacedBackend, SimulatedBackend
+from talk.stage.performance import RunningTalk
+from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
 
 TICK_US = 50 * MS
 TEXT = """\
@@ -93,7 +93,7 @@ def _nothing(path: str) -> str:
 class Hand:
     """A fake of the app that presents the talk. It handles only the presenter's key presses."""
 
-    def __init__(self, performance: Performance) -> None:
+    def __init__(self, performance: RunningTalk) -> None:
         self.performance = performance
         self.black = False
         self.stilled = False
@@ -124,7 +124,7 @@ class PresentedTalk:
 
     def __init__(self, pace: TalkTimings = UNKNOWN, deck: Deck | None = None) -> None:
         self.backend = SimulatedBackend(7)
-        self.performance = Performance(deck or small(), self.backend)
+        self.performance = RunningTalk(deck or small(), self.backend)
         self.hand = Hand(self.performance)
         self.pace = pace
         self.programme = build_deck_outline(self.performance.deck, pace)
@@ -138,28 +138,28 @@ class PresentedTalk:
             await self.backend.pass_time(TICK_US)
             self.now_s += TICK_US / SECOND
             self.performance.tick()
-            self.follower.observe(self.performance.director, self.backend.now, self.now_s)
+            self.follower.update_timings(self.performance.director, self.backend.now, self.now_s)
 
     def wait(self, seconds: float) -> None:
         """Advance only the wall clock."""
         self.now_s += seconds
-        self.follower.observe(self.performance.director, self.backend.now, self.now_s)
+        self.follower.update_timings(self.performance.director, self.backend.now, self.now_s)
 
     async def press(self, do: PresenterCommand, slide: int = 0) -> None:
         """Send a presenter's key press, and advance the talk by one clock tick."""
         self.hand.press(do, slide)
         await self.pass_time()
 
-    def moment(self) -> PresenterMoment:
+    def moment(self) -> PresenterSnapshot:
         """Return the data that the presenter view currently displays."""
-        return presenter_moment(
+        return build_presenter_snapshot(
             self.performance,
             self.follower,
             self.hand,
             self.programme,
             self.pace,
             self.now_s,
-            machine="load 0.5 on 2 processors",
+            machine_load="load 0.5 on 2 processors",
         )
 
 
@@ -180,7 +180,7 @@ async def presented(
 @asynccontextmanager
 async def served(host: str = "127.0.0.1") -> AsyncGenerator[tuple[PresenterViewServer, Hand]]:
     """Serve the presenter's view of the small talk in real time."""
-    performance = Performance(small(), PacedBackend(SimulatedBackend(7)))
+    performance = RunningTalk(small(), RealTimeSimBackend(SimulatedBackend(7)))
     hand = Hand(performance)
     notes = PresenterViewServer(performance, hand)
     performance.go_to_slide(0)

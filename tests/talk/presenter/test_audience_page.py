@@ -101,7 +101,7 @@ async def test_page_is_served_with_a_strict_content_security_policy() -> None:
             assert "audience.js" in await answer.text()
         async with session.get(local(page_server), params={"token": "guessed"}) as answer:
             assert answer.status == 403, "no token grants control"
-        assert page_server.address in page_server.announcement
+        assert page_server.address in page_server.startup_message
 
 
 @pytest.mark.slow
@@ -141,7 +141,7 @@ async def test_port_in_use_raises_a_serve_error() -> None:
 @pytest.mark.wording
 async def test_announcement_and_bind_error_have_this_wording() -> None:
     async with shown() as (page_server, _):
-        assert page_server.announcement.startswith("anyone on this machine can watch at http://")
+        assert page_server.startup_message.startswith("anyone on this machine can watch at http://")
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
         with pytest.raises(ServeError, match="cannot start the web server at"):
             await AudiencePage(Easel(), "127.0.0.1", port).start()

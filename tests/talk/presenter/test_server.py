@@ -19,7 +19,7 @@ from talk.presenter.server import (
     generate_token,
 )
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.performance import NO_RECORDING, Performance
+from talk.stage.performance import NO_RECORDING, RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.presenter.served_talk import Hand, served, small
 
@@ -226,7 +226,7 @@ async def test_port_in_use_raises_a_notes_error() -> None:
 
 
 async def test_stage_executes_the_commands_of_a_view() -> None:
-    performance = Performance(small(), SimulatedBackend(7))
+    performance = RunningTalk(small(), SimulatedBackend(7))
     app = StageApp(performance, StageOptions(), {"TERM": "xterm-256color"})
     async with app.run_test(size=(80, 24)) as pilot:
         app.press("next")

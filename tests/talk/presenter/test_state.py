@@ -12,8 +12,8 @@ import pytest
 from cluster.config import SECOND
 from talk.deck.model import Deck, Slide
 from talk.deck.parser import read_deck
-from talk.presenter.cue_text import plain_lines
-from talk.presenter.model import StageMessage, decode_key
+from talk.presenter.cue_text import slide_text_lines
+from talk.presenter.model import StageMessage, decode_key_press
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, RehearsalTiming, TalkTimings
 from tests.talk.presenter.served_talk import presented, small
@@ -51,8 +51,8 @@ async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
 def test_next_slide_preview_has_only_the_first_line_of_code() -> None:
     code = "```elixir\ndef of(room) do\n  1\nend\n```"
     (slide,) = read_deck(f"Words.\n\n{code}\n", "deck.md").slides
-    assert plain_lines(slide) == ["Words.", "def of(room) do", "  1", "end"]
-    assert plain_lines(slide, code=False) == ["Words.", "def of(room) do …"]
+    assert slide_text_lines(slide) == ["Words.", "def of(room) do", "  1", "end"]
+    assert slide_text_lines(slide, full_code=False) == ["Words.", "def of(room) do …"]
 
 
 async def test_space_hint_predicts_the_next_action() -> None:
@@ -245,7 +245,7 @@ def test_unplanned_slides_share_the_remaining_time() -> None:
 )
 def test_invalid_key_message_is_rejected(text: str) -> None:
     with pytest.raises(msgspec.MsgspecError):
-        decode_key(text)
+        decode_key_press(text)
 
 
 @pytest.mark.wording

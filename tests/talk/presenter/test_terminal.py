@@ -14,7 +14,7 @@ from cluster.config import SECOND
 from talk.presenter.server import NotesError
 from talk.presenter.terminal.app import PresenterApp
 from talk.presenter.terminal.connection import TOKEN_REJECTED, connection_from_url
-from talk.presenter.terminal.layout import paint
+from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import RehearsalTiming, TalkTimings
 from tests.talk.presenter.served_talk import PresentedTalk, presented, served
@@ -46,7 +46,7 @@ async def at_work(talk: PresentedTalk) -> None:
 async def test_running_cue_matches_the_golden_frame(width: int, height: int) -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
-        frame = paint(talk.programme, talk.moment(), LOOKS, width, height)
+        frame = paint_presenter_view(talk.programme, talk.moment(), LOOKS, width, height)
         assert_golden(f"notes-{width}x{height}", frame)
 
 
@@ -56,7 +56,7 @@ async def test_text_slide_matches_the_golden_frame(width: int, height: int) -> N
     async with presented() as talk:
         await talk.press("go", 3)
         talk.wait(20)
-        frame = paint(talk.programme, talk.moment(), LOOKS, width, height)
+        frame = paint_presenter_view(talk.programme, talk.moment(), LOOKS, width, height)
         assert_golden(f"notes-words-{width}x{height}", frame)
 
 
@@ -70,7 +70,7 @@ async def test_view_renders_at_any_size_with_the_key_hint() -> None:
         )
         for width in (1, 20, 39, 40, 60, 80, 99, 100, 120, 200):
             for height in (1, 8, 12, 16, 19, 20, 24, 29, 30, 36, 60):
-                frame = paint(talk.programme, moment, LOOKS, width, height)
+                frame = paint_presenter_view(talk.programme, moment, LOOKS, width, height)
                 assert (frame.width, frame.height) == (width, height)
                 assert_known_roles(frame)
                 if width >= 40 and height >= 8:
@@ -82,10 +82,12 @@ async def test_overflowing_notes_are_marked_and_can_be_scrolled() -> None:
     async with presented() as talk:
         await at_work(talk)
         moment = replace(talk.moment(), notes=tuple(f"paragraph {n}" for n in range(40)))
-        lines = paint(talk.programme, moment, LOOKS, 80, 24).lines()
+        lines = paint_presenter_view(talk.programme, moment, LOOKS, 80, 24).lines()
         assert any("more, ↓ scrolls" in line for line in lines)
         assert not any("paragraph 39" in line for line in lines)
-        scrolled = paint(talk.programme, moment, replace(LOOKS, scroll=500), 80, 24).lines()
+        scrolled = paint_presenter_view(
+            talk.programme, moment, replace(LOOKS, scroll=500), 80, 24
+        ).lines()
         assert any("paragraph 39" in line for line in scrolled)
 
 
@@ -94,7 +96,7 @@ async def test_long_notes_fill_most_of_the_view(width: int, height: int, rows: i
     async with presented() as talk:
         await at_work(talk)
         moment = replace(talk.moment(), notes=(" ".join(["word"] * 900),))
-        lines = paint(talk.programme, moment, LOOKS, width, height).lines()
+        lines = paint_presenter_view(talk.programme, moment, LOOKS, width, height).lines()
         assert sum("word word" in line for line in lines) >= rows
 
 
@@ -103,7 +105,9 @@ async def test_ascii_pictures_are_ascii() -> None:
         await at_work(talk)
         moment = replace(talk.moment(), caption="", words=(), next_slide=None)
         for width, height in SIZES:
-            frame = paint(talk.programme, moment, replace(LOOKS, glyphs="ascii"), width, height)
+            frame = paint_presenter_view(
+                talk.programme, moment, replace(LOOKS, glyphs="ascii"), width, height
+            )
             odd = {char for row in frame.chars for char in row if ord(char) > 127}
             assert odd <= set("“”…"), odd
 
@@ -123,7 +127,7 @@ def test_url_without_a_token_is_rejected(address: str) -> None:
 async def shown(app: PresenterApp, so: Callable[[str], bool]) -> None:
     """Wait until the displayed text satisfies the condition."""
     async with asyncio.timeout(20):
-        while not so("\n".join(app.picture(120, 36).lines())):  # noqa: ASYNC110
+        while not so("\n".join(app.render_frame(120, 36).lines())):  # noqa: ASYNC110
             await asyncio.sleep(0.02)
 
 
@@ -176,7 +180,7 @@ async def test_long_notes_leave_claims_and_cues_visible(width: int, height: int)
     async with presented() as talk:
         await at_work(talk)
         moment = replace(talk.moment(), notes=("Many words. " * 40,) * 9)
-        text = "\n".join(paint(talk.programme, moment, LOOKS, width, height).lines())
+        text = "\n".join(paint_presenter_view(talk.programme, moment, LOOKS, width, height).lines())
         assert moment.claims
         assert all(claim.text in text for claim in moment.claims)
         assert next(cue.text for cue in moment.cues if cue.state == "now") in text

@@ -17,7 +17,13 @@ import pytest
 
 import masterless
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import ManualFault, Play, Replay, WatchOrder, WatchResponse
+from cluster.sim.interactive.commands import (
+    AdvanceTime,
+    ManualFault,
+    Replay,
+    SimCommand,
+    SimResponse,
+)
 from cluster.sim.interactive.links import MAY_DIFFER, parse_link, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -226,14 +232,14 @@ async def test_links_give_the_same_facts_in_the_browser_and_in_cpython(host: Hos
         const job = startWorker({{job: {SESSION!r}}}, (reply) => reply.type !== 'loading' && replies.push(reply));
     """)
 
-    async def in_browser(command: WatchOrder) -> WatchResponse:
+    async def in_browser(command: SimCommand) -> SimResponse:
         message = {"type": "request", "body": b64encode(msgspec.msgpack.encode(command)).decode()}
         await page.evaluate(f"job.postMessage({json.dumps(json.dumps(message))})")
         reply = await page.until("replies.shift()", PATIENCE_S)
         assert reply["type"] == "reply", reply
-        return msgspec.msgpack.decode(b64decode(reply["body"]), type=WatchResponse)
+        return msgspec.msgpack.decode(b64decode(reply["body"]), type=SimResponse)
 
-    async def in_cpython(command: WatchOrder) -> WatchResponse:
+    async def in_cpython(command: SimCommand) -> SimResponse:
         return session.handle_command(command)
 
     session = WatchSession()
@@ -248,7 +254,7 @@ async def test_links_give_the_same_facts_in_the_browser_and_in_cpython(host: Hos
             response = await ask(Replay(link.setup, link.actions, link.shown_from))
             facts = list(response.facts)
             while response.behind or response.now < START + 8 * SECOND:
-                response = await ask(Play(START + 8 * SECOND, 60 * SECOND))
+                response = await ask(AdvanceTime(START + 8 * SECOND, 60 * SECOND))
                 facts += response.facts
             assert len(facts) > 1_000
             hashes.add(sha256(msgspec.msgpack.encode(facts)).hexdigest())

@@ -18,9 +18,9 @@ from cluster.sim.simulator import START
 from talk.site import build, manual, precompile, vendor
 from talk.site.output import RECORD, write_site
 from talk.site.runtime import ROOT
-from talk.site.vendor import Pin, fetch, read_pins
+from talk.site.vendor import PinnedPackage, fetch_package, read_pins
 from tui.cli.errors import CommandError
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.view.model import ClusterView
 
 
@@ -68,13 +68,18 @@ def test_a_download_is_verified_and_cached(tmp_path: Path, monkeypatch: pytest.M
         archive.writestr("a.py", "1")
     monkeypatch.setattr(vendor, "cache_directory", lambda: tmp_path / "cache")
     monkeypatch.setattr(vendor, "_download_command", lambda _pin: ["cp", str(wheel), "."])
-    pin, reports = Pin("pip", "a", "1", sha256(wheel.read_bytes()).hexdigest()), list[str]()
-    assert fetch(pin, reports.append) == fetch(pin, reports.append) == {"a.py": b"1"}
+    pin, reports = (
+        PinnedPackage("pip", "a", "1", sha256(wheel.read_bytes()).hexdigest()),
+        list[str](),
+    )
+    assert (
+        fetch_package(pin, reports.append) == fetch_package(pin, reports.append) == {"a.py": b"1"}
+    )
     assert len(reports) == 1
     (tmp_path / "cache" / pin.digest).write_bytes(b"damaged")
-    assert fetch(pin, reports.append) == {"a.py": b"1"}
+    assert fetch_package(pin, reports.append) == {"a.py": b"1"}
     with pytest.raises(CommandError, match="SHA-256"):
-        fetch(pin._replace(digest="0" * 64), reports.append)
+        fetch_package(pin._replace(digest="0" * 64), reports.append)
     assert [path.name for path in (tmp_path / "cache").iterdir()] == [pin.digest]
 
 
@@ -85,7 +90,7 @@ def test_a_missing_tool_is_named(
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(vendor, "find_spec", lambda _name: None)
     with pytest.raises(CommandError, match=f"requires {tool}"):
-        fetch(Pin(tool, "a", "1", "0" * 64), print)
+        fetch_package(PinnedPackage(tool, "a", "1", "0" * 64), print)
 
 
 def test_bad_arguments_are_reported_before_the_build(
@@ -169,7 +174,7 @@ def test_a_build_that_stops_does_not_wait_for_the_manual(
 
     monkeypatch.setattr(manual, "ROOT", tmp_path)
     monkeypatch.setattr(manual, "build_pages", lambda *_: None)
-    monkeypatch.setattr(build, "require_program", lambda *_: sys.executable)
+    monkeypatch.setattr(build, "require_program_path", lambda *_: sys.executable)
     monkeypatch.setattr(build, "live_page_files", stop)
     with pytest.raises(type(error)):
         build.build_site((), print)
@@ -188,8 +193,8 @@ def test_truncated_bytecode_is_compiled_again(
 
 
 def test_the_loading_pictures_show_the_start_of_a_simulation() -> None:
-    start = clock(Scene(ClusterView(), START), START, 0).encode()
-    for picture in build._pictures().values():
+    start = format_clock(Scene(ClusterView(), START), START, 0).encode()
+    for picture in build._render_loading_screenshots().values():
         assert (b"SIMULATED" in picture, start in picture, b"quit" in picture) == (
             True,
             True,

@@ -8,7 +8,14 @@ from collections.abc import Sequence
 
 from cluster.config import MS, SECOND
 from talk.deck.model import Act, ClusterSpec, Cue, Deck, Diagram, Predicate, Slide, Step, Trigger
-from talk.stage.director import Director, FallBack, Order, Perform, Prepare, StageMoment
+from talk.stage.director import (
+    Director,
+    PerformAction,
+    PrepareCluster,
+    StageCommand,
+    StageStatus,
+    SwitchToRecording,
+)
 
 KEY = Trigger("key")
 
@@ -45,21 +52,21 @@ class Board:
         self.director = Director(slide_deck, unattended=unattended)
         self.now = 1_000 * SECOND
         self.true: set[str] = set()
-        self.orders: list[Order] = []
+        self.orders: list[StageCommand] = []
         self.stretch = 1.0
         self.stands: str | None = None
 
     @property
-    def moment(self) -> StageMoment:
+    def moment(self) -> StageStatus:
         """The input for `Director`: the current time and the conditions that are true."""
-        return StageMoment(
+        return StageStatus(
             self.now,
             lambda predicate: predicate.measure in self.true,
             self.stretch,
             self.stands,
         )
 
-    def take(self, orders: Sequence[Order]) -> None:
+    def take(self, orders: Sequence[StageCommand]) -> None:
         """Record the commands that `Director` returned."""
         self.orders += orders
 
@@ -113,19 +120,21 @@ class Board:
     @property
     def acts(self) -> list[str]:
         """The cluster actions, such as `kill n4`, that `Director` has requested so far, in order."""
-        return [" ".join((o.act.verb, *o.act.args)) for o in self.orders if isinstance(o, Perform)]
+        return [
+            " ".join((o.act.verb, *o.act.args)) for o in self.orders if isinstance(o, PerformAction)
+        ]
 
     @property
-    def prepares(self) -> list[Prepare]:
+    def prepares(self) -> list[PrepareCluster]:
         """The commands with which `Director` has requested a cluster."""
-        return [order for order in self.orders if isinstance(order, Prepare)]
+        return [order for order in self.orders if isinstance(order, PrepareCluster)]
 
     @property
     def fallbacks(self) -> list[str]:
         """The reasons that the director gave for switching from the live cluster to the
         recording.
         """
-        return [order.reason for order in self.orders if isinstance(order, FallBack)]
+        return [order.reason for order in self.orders if isinstance(order, SwitchToRecording)]
 
     @property
     def states(self) -> list[str]:

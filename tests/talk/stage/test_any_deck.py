@@ -139,7 +139,7 @@ def test_returning_to_a_slide_runs_no_action_before_a_key(
 ) -> None:
     board = Board(deck)
     board.true = set(NAMES)
-    board.take(board.director.go_to_slide(place, board.moment, returning=True))
+    board.take(board.director.go_to_slide(place, board.moment, is_revisit=True))
     for _ in range(ticks):
         if board.director.preparing:
             board.prepared()

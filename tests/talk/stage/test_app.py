@@ -14,17 +14,17 @@ from talk.cli import BUNDLED_DECK
 from talk.deck.parser import open_deck
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.measures import MEASURES
-from talk.stage.performance import Performance
+from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
-from tui.screens.panels.followed import trace_replay_progress
+from tui.screens.panels.followed import replayed_trace_and_step
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
 
 
 def stage(clock: Callable[[], float] = monotonic) -> StageApp:
-    return StageApp(Performance(read(GOOD), SimulatedBackend(1)), StageOptions(), {}, clock)
+    return StageApp(RunningTalk(read(GOOD), SimulatedBackend(1)), StageOptions(), {}, clock)
 
 
 async def test_internal_error_is_stored_for_the_caller() -> None:
@@ -58,7 +58,7 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     slides[place] = replace(slides[place], diagrams=(sequence,))
     deck = replace(deck, slides=tuple(slides))
     backend = open_recording(Path(BUNDLED_DECK).with_suffix(".rec"), deck, real_time=False)
-    performance, seconds = Performance(deck, backend, unattended=True), [0.0]
+    performance, seconds = RunningTalk(deck, backend, unattended=True), [0.0]
     app = StageApp(performance, StageOptions(), {}, lambda: seconds[0])
     try:
         performance.go_to_slide(place)
@@ -66,11 +66,11 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         await backend.pass_time(60 * SECOND)
         performance.tick()
         assert backend.stands == "kill n2"
-        story, rows_before = trace_replay_progress(app.stage_scene().scene)
+        story, rows_before = replayed_trace_and_step(app.stage_scene().scene)
         assert story is not None
         assert operation_kind(story) == "put"
         seconds[0] += 30
-        _, rows_after = trace_replay_progress(app.stage_scene().scene)
+        _, rows_after = replayed_trace_and_step(app.stage_scene().scene)
         assert rows_before < rows_after == len(sequence_diagram_of(story, performance.view).rows)
     finally:
         await performance.stop()
@@ -82,7 +82,7 @@ async def test_question_mark_opens_the_question_list_and_back_closes_it() -> Non
         for number in (1, 2)
     )
     app = StageApp(
-        Performance(
+        RunningTalk(
             read(f"One\n===\n\nWords.\n<!-- end_slide -->\n\n{asked}"), SimulatedBackend(1)
         ),
         StageOptions(),

@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pairs.model import AssertionResult, PairRecord
+from cluster.experiments.pairs.model import AssertionResult, ExperimentRecord
 from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
 from cluster.values.members import NodeId
 from cluster.values.rooms import Token
-from talk.deck.model import ALL, DeckClaim, Predicate, Relation, Slide, When
+from talk.deck.model import ALL, ClaimTimingRule, DeckClaim, Predicate, Relation, Slide
 from talk.stage.claims import (
     ClaimResult,
     SlideClaims,
@@ -37,7 +37,7 @@ def fact(seq: int, at: int, payload: Payload | None = None) -> Fact:
 
 
 def claim(
-    relation: Relation, bound: float, when: When, within_us: int = 0, alias: str = ""
+    relation: Relation, bound: float, when: ClaimTimingRule, within_us: int = 0, alias: str = ""
 ) -> DeckClaim:
     """Return a slide assertion (claim) that compares the number of room crashes with `bound`."""
     predicate = Predicate("crashes", (), relation, bound, f"crashes {relation} {bound}")
@@ -65,14 +65,14 @@ def results_per_tick(
         now += ms * MS
         facts = [fact(seq + n, now) for n in range(crashes)]
         seq += crashes
-        slide_claims.observe(facts, VIEW, now, stretch)
+        slide_claims.evaluate_facts(facts, VIEW, now, stretch)
         judged.append(slide_claims.judgements[0])
     return judged
 
 
 @given(TICKS, st.integers(0, 6), st.sampled_from(("always", "within")))
 def test_broken_claim_and_held_within_claim_are_final(
-    ticks: list[tuple[int, int, float]], bound: int, when: When
+    ticks: list[tuple[int, int, float]], bound: int, when: ClaimTimingRule
 ) -> None:
     relation: Relation = "<=" if when == "always" else ">="
     states = [
@@ -153,7 +153,7 @@ def test_claim_without_evidence_is_unknown() -> None:
         DeckClaim("nobody audits", Predicate("lost", (), "=", 0.0), "always"),
     )
     for second in range(1, 5):
-        quiet.observe([], VIEW, BEGAN + second * SECOND, 1.0)
+        quiet.evaluate_facts([], VIEW, BEGAN + second * SECOND, 1.0)
     quiet.evaluate_end_claims(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in quiet.judgements] == ["unknown"] * 3
 
@@ -163,7 +163,7 @@ def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
     late.evaluate_end_claims(VIEW, BEGAN + SECOND)
     assert late.judgements[0].state == "unknown"
     assert late.has_undecided_end_claims
-    late.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
+    late.evaluate_facts([fact(1, BEGAN + SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
     late.evaluate_end_claims(VIEW, BEGAN + 2 * SECOND)
     assert late.judgements[0].state == "held"
     assert not late.has_undecided_end_claims
@@ -172,13 +172,13 @@ def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
 def test_end_claim_has_a_grace_period() -> None:
     def ended(crash_after: int) -> list[str]:
         late = slide_claims(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
-        late.observe([fact(1, BEGAN, HintStored(N1, "k", 1))], VIEW, BEGAN, 1.0)
+        late.evaluate_facts([fact(1, BEGAN, HintStored(N1, "k", 1))], VIEW, BEGAN, 1.0)
         states: list[str] = []
         for second in range(5):
             facts = [fact(2, BEGAN + second * SECOND)] if second == crash_after else []
-            late.observe(facts, VIEW, BEGAN + second * SECOND, 1.0)
+            late.evaluate_facts(facts, VIEW, BEGAN + second * SECOND, 1.0)
             if late.has_undecided_end_claims:
-                late.evaluate_end_claims(VIEW, BEGAN + second * SECOND, left=False)
+                late.evaluate_end_claims(VIEW, BEGAN + second * SECOND, is_final=False)
             states.append(late.judgements[0].state)
         return states
 
@@ -194,14 +194,14 @@ def test_all_means_the_denominator_of_the_measure() -> None:
 
 def test_a_claim_counts_from_the_cue_it_names() -> None:
     waits = slide_claims(claim(">=", 1, "within", 2 * SECOND, alias="die"))
-    waits.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
+    waits.evaluate_facts([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
     assert waits.judgements[0].state == "pending"
     assert waits.judgements[0].since == 0, "the cue has not run yet"
-    waits.on_cue_acted("die", VIEW, BEGAN + 5 * SECOND)
-    waits.observe([], VIEW, BEGAN + 6 * SECOND, 1.0)
+    waits.on_first_action_done("die", VIEW, BEGAN + 5 * SECOND)
+    waits.evaluate_facts([], VIEW, BEGAN + 6 * SECOND, 1.0)
     assert waits.judgements[0].state == "pending", "a crash before it does not count"
     assert waits.judgements[0].deadline == BEGAN + 7 * SECOND
-    waits.observe([fact(2, BEGAN + 6 * SECOND)], VIEW, BEGAN + 6 * SECOND, 1.0)
+    waits.evaluate_facts([fact(2, BEGAN + 6 * SECOND)], VIEW, BEGAN + 6 * SECOND, 1.0)
     assert waits.judgements[0].state == "held"
     assert waits.judgements[0].at - waits.judgements[0].since == SECOND
 
@@ -210,7 +210,7 @@ def test_claims_of_a_cue_that_never_ran_are_unknown() -> None:
     never = slide_claims(
         claim(">=", 1, "within", SECOND, alias="die"), claim("=", 0, "at", alias="die")
     )
-    never.observe([fact(1, BEGAN)], VIEW, BEGAN + 9 * SECOND, 1.0)
+    never.evaluate_facts([fact(1, BEGAN)], VIEW, BEGAN + 9 * SECOND, 1.0)
     never.evaluate_end_claims(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in never.judgements] == ["unknown", "unknown"]
 
@@ -223,8 +223,8 @@ def answered(of_a_hundred: int, stretch: float) -> ClaimResult:
     kept = slide_claims(
         DeckClaim("answered", Predicate("availability", (), ">=", 95.0), "at", "end")
     )
-    kept.observe([fact(1, BEGAN, load)], VIEW, BEGAN, stretch)
-    kept.observe([], VIEW, BEGAN + SECOND, 1.0)
+    kept.evaluate_facts([fact(1, BEGAN, load)], VIEW, BEGAN, stretch)
+    kept.evaluate_facts([], VIEW, BEGAN + SECOND, 1.0)
     kept.evaluate_end_claims(VIEW, BEGAN + 2 * SECOND)
     return kept.judgements[0]
 
@@ -247,8 +247,8 @@ def test_slow_machine_does_not_relax_other_bounds() -> None:
 
 def test_at_claim_is_evaluated_once() -> None:
     once = slide_claims(claim("<=", 1, "at"))
-    once.observe([fact(1, BEGAN)], VIEW, BEGAN, 1.0)
-    once.observe([fact(2, BEGAN), fact(3, BEGAN)], VIEW, BEGAN + SECOND, 1.0)
+    once.evaluate_facts([fact(1, BEGAN)], VIEW, BEGAN, 1.0)
+    once.evaluate_facts([fact(2, BEGAN), fact(3, BEGAN)], VIEW, BEGAN + SECOND, 1.0)
     assert once.judgements[0].state == "held"
     assert once.judgements[0].evaluations == 1
 
@@ -256,11 +256,11 @@ def test_at_claim_is_evaluated_once() -> None:
 def test_broken_claim_records_the_fact_that_broke_it() -> None:
     broken = slide_claims(claim("=", 0, "always"))
     pulse = fact(1, BEGAN, HintStored(N1, "k", 1))
-    broken.observe([pulse], VIEW, BEGAN, 1.0)
+    broken.evaluate_facts([pulse], VIEW, BEGAN, 1.0)
     assert broken.judgements[0].state == "held"
     crash = fact(2, BEGAN + SECOND)
-    broken.observe([crash], VIEW, BEGAN + SECOND, 1.0)
-    broken.observe([fact(3, BEGAN + 2 * SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
+    broken.evaluate_facts([crash], VIEW, BEGAN + SECOND, 1.0)
+    broken.evaluate_facts([fact(3, BEGAN + 2 * SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
     judged = broken.judgements[0]
     assert judged.state == "broken"
     assert judged.at == BEGAN + SECOND
@@ -276,14 +276,14 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
         AssertionResult("moved many", False, 17.0, ">=", 80.0, "%", 10_000, "keys"),
         AssertionResult("of nothing", False, 0.0, "==", 0.0, "", 0, "keys"),
     )
-    record = PairRecord("modulo", 7, "", "", 1, (), (), (), checked)
+    record = ExperimentRecord("modulo", 7, "", "", 1, (), (), (), checked)
     slide = SlideClaims(Slide(1, claims=(DeckClaim("", None, pair="modulo"),)), VIEW, BEGAN)
     assert slide.pending_experiments == ["modulo"]
     slide.add_experiment_record(record)
     slide.add_experiment_record(record)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
     assert slide.pending_experiments == []
-    slide.observe([], VIEW, BEGAN + SECOND, 1.0)
+    slide.evaluate_facts([], VIEW, BEGAN + SECOND, 1.0)
     slide.evaluate_end_claims(VIEW, BEGAN + SECOND)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
 
@@ -311,8 +311,10 @@ def test_measured_values_have_this_wording() -> None:
     )
     assert format_measurement(answered(95, 2.0)) == "95% of 100 operations"
     claims = slide_claims(claim(">=", 1, "within", 2 * SECOND))
-    claims.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
+    claims.evaluate_facts([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
     assert format_measurement(claims.judgements[0]) == "1, after 1.00 s"
     broken = slide_claims(claim("=", 0, "always"))
-    broken.observe([fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0)
+    broken.evaluate_facts(
+        [fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0
+    )
     assert format_claim(broken.judgements[0]).startswith("✕ rooms crash  1 crash in 2 reports")

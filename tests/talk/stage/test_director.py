@@ -29,8 +29,8 @@ from talk.stage.director import (
     TIMEOUT_FACTOR,
     TOO_SOON,
     TURN_MAX,
-    Enter,
-    Finish,
+    FirstActionDone,
+    SlideEntered,
 )
 from tests.talk.stage.decks import KEY, Board, cue, deck, slide, so
 
@@ -97,12 +97,12 @@ def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
 def test_claims_count_from_the_first_action_or_the_start_of_a_cue() -> None:
     wordy = cue(Say("a"), Act("put", ("9",)), Act("kill", ("n1",)), alias="acts", on=KEY)
     board = on(slide(1, wordy, cue(Say("b"), Hold(), alias="words"), need=FIVE))
-    finished = [o.alias for o in board.orders if isinstance(o, Finish)]
+    finished = [o.alias for o in board.orders if isinstance(o, FirstActionDone)]
     assert finished == ["words"]
     board.space()
     board.space()
     board.obey()
-    finished = [o.alias for o in board.orders if isinstance(o, Finish)]
+    finished = [o.alias for o in board.orders if isinstance(o, FirstActionDone)]
     assert finished == ["words", "acts"]
 
 
@@ -274,7 +274,7 @@ def test_wait_is_not_evaluated_before_its_slide_is_entered() -> None:
     board = on(slide(1, need=FIVE), slide(2, cue(Wait(so("x"), SECOND), Say("too early"))))
     board.true.add("x")  # The condition is still true from the previous slide.
     board.take(board.director.step_forward(board.moment))
-    assert isinstance(board.orders[-1], Enter)
+    assert isinstance(board.orders[-1], SlideEntered)
     assert board.states == ["pending"]
     assert not board.director.caption
 
@@ -286,11 +286,11 @@ def test_slide_change_during_preparation_waits_for_the_cluster() -> None:
     board.go(0)
     board.go(1)
     assert len(board.prepares) == 1
-    assert not any(isinstance(order, Enter) for order in board.orders)
+    assert not any(isinstance(order, SlideEntered) for order in board.orders)
     board.go(2)
     assert [order.need.nodes for order in board.prepares] == [5, 3]
     board.prepared()
-    assert sum(isinstance(order, Enter) for order in board.orders) == 1
+    assert sum(isinstance(order, SlideEntered) for order in board.orders) == 1
 
 
 def test_failed_cluster_is_reported_and_the_text_is_still_shown() -> None:
@@ -401,9 +401,9 @@ def test_next_cue_can_be_retargeted_to_another_node() -> None:
     kill = cue(Act("kill", ("n3",)), Wait(gone, SECOND), Act("cut", ("n3", "n4")), on=KEY)
     board = Board(deck(slide(1, kill)))
     board.go()
-    assert board.director.target_node == "n3"
+    assert board.director.next_action_node == "n3"
     board.director.set_target_node("n4")
-    assert board.director.target_node == "n4"
+    assert board.director.next_action_node == "n4"
     board.space()
     waits = board.director.runs[0].cue.steps[1]
     assert isinstance(waits, Wait)
@@ -412,7 +412,7 @@ def test_next_cue_can_be_retargeted_to_another_node() -> None:
     board.true.add("believing-dead")
     board.passes()
     assert board.acts == ["kill n4", "cut n4 n3"]
-    assert board.director.target_node == "", "the cue has started"
+    assert board.director.next_action_node == "", "the cue has started"
 
 
 @pytest.mark.wording

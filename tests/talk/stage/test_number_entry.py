@@ -5,30 +5,32 @@ from __future__ import annotations
 import pytest
 
 from talk.deck.model import Deck, Slide
-from talk.stage.app import NumberEntry
+from talk.stage.app import SlideNumberInput
 
 DECK = Deck("t", (Slide(1), Slide(2), Slide(3, question=4), Slide(4, question=4), Slide(5)))
 
 
 def test_digits_name_a_slide() -> None:
-    assert NumberEntry().with_digit("0").with_digit("2").slide_index_or_error(DECK) == 1
-    assert NumberEntry().with_digit("5").slide_index_or_error(DECK) == 4
+    assert SlideNumberInput().with_digit("0").with_digit("2").slide_index_or_error(DECK) == 1
+    assert SlideNumberInput().with_digit("5").slide_index_or_error(DECK) == 4
 
 
 def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
-    assert NumberEntry().new_question_input().with_digit("4").slide_index_or_error(DECK) == 2
-    assert NumberEntry().new_question_input().slide_index_or_error(DECK) == 2
+    assert SlideNumberInput().new_question_input().with_digit("4").slide_index_or_error(DECK) == 2
+    assert SlideNumberInput().new_question_input().slide_index_or_error(DECK) == 2
 
 
 @pytest.mark.wording
 def test_unknown_number_reports_the_valid_range() -> None:
-    assert NumberEntry().with_digit("9").slide_index_or_error(DECK) == "enter a slide from 1 to 5"
     assert (
-        NumberEntry().new_question_input().with_digit("9").slide_index_or_error(DECK)
+        SlideNumberInput().with_digit("9").slide_index_or_error(DECK) == "enter a slide from 1 to 5"
+    )
+    assert (
+        SlideNumberInput().new_question_input().with_digit("9").slide_index_or_error(DECK)
         == "enter a question from 4 to 4"
     )
     assert (
-        NumberEntry()
+        SlideNumberInput()
         .new_question_input()
         .with_digit("1")
         .slide_index_or_error(Deck("t", (Slide(1),)))
@@ -37,7 +39,7 @@ def test_unknown_number_reports_the_valid_range() -> None:
 
 
 def test_too_many_digits_restart_the_entry() -> None:
-    dial = NumberEntry()
+    dial = SlideNumberInput()
     for digit in "123451":
         dial = dial.with_digit(digit)
     assert isinstance(dial.slide_index_or_error(DECK), str), "there is no slide 51"
@@ -47,35 +49,42 @@ def test_too_many_digits_restart_the_entry() -> None:
 @pytest.mark.wording
 def test_preview_shows_the_target_while_typing() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
-    assert NumberEntry().describe_target(titled) == ""
+    assert SlideNumberInput().describe_target(titled) == ""
     assert (
-        NumberEntry().new_question_input().describe_target(titled) == "enter a question, 2 to 12…"
+        SlideNumberInput().new_question_input().describe_target(titled)
+        == "enter a question, 2 to 12…"
     )
     assert (
-        NumberEntry().new_question_input().with_digit("1").describe_target(titled)
+        SlideNumberInput().new_question_input().with_digit("1").describe_target(titled)
         == "enter a question from 2 to 12"
     )
     assert (
-        NumberEntry().new_question_input().with_digit("1").with_digit("2").describe_target(titled)
+        SlideNumberInput()
+        .new_question_input()
+        .with_digit("1")
+        .with_digit("2")
+        .describe_target(titled)
         == "question 12: Why so?"
     )
-    assert NumberEntry().with_digit("1").describe_target(titled) == "slide 1: One"
-    assert NumberEntry().with_digit("3").describe_target(titled) == "slide 3"
-    assert NumberEntry().with_digit("9").describe_target(titled) == "enter a slide from 1 to 3"
+    assert SlideNumberInput().with_digit("1").describe_target(titled) == "slide 1: One"
+    assert SlideNumberInput().with_digit("3").describe_target(titled) == "slide 3"
+    assert SlideNumberInput().with_digit("9").describe_target(titled) == "enter a slide from 1 to 3"
     assert (
-        NumberEntry().new_question_input().describe_target(Deck("t", (Slide(1),)))
+        SlideNumberInput().new_question_input().describe_target(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
 
 def test_arrows_select_questions_but_not_slides() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
-    asked = NumberEntry().new_question_input()
+    asked = SlideNumberInput().new_question_input()
     assert [
         asked.with_adjacent_question(1, deck).number,
         asked.with_adjacent_question(-1, deck).number,
     ] == [3, 9]
     assert asked.with_digit("7").with_adjacent_question(1, deck).number == 9
     assert asked.with_digit("9").with_adjacent_question(1, deck).number == 3
-    assert NumberEntry().with_digit("2").with_adjacent_question(1, deck) == NumberEntry("2")
+    assert SlideNumberInput().with_digit("2").with_adjacent_question(1, deck) == SlideNumberInput(
+        "2"
+    )
     assert asked.with_adjacent_question(1, Deck("t", (Slide(1),))) == asked

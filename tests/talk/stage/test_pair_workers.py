@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from cluster.experiments.pairs.model import run_experiment
-from talk.stage.pair_worker import PairWorkers
+from talk.stage.pair_worker import ExperimentWorkers
 
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
 
@@ -30,7 +30,7 @@ async def test_sleeping_worker_is_not_killed() -> None:
 
 async def test_preloaded_pair_is_returned_once_and_then_run_again() -> None:
     record = run_experiment("three-ways", 1)
-    players = PairWorkers(1)
+    players = ExperimentWorkers(1)
     players.preload_results([record])
     steps: list[str] = []
     assert await players.run_experiment("three-ways", steps.append) is record

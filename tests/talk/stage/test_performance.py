@@ -8,8 +8,8 @@ import pytest
 
 from cluster.config import MS, SECOND
 from talk.deck.model import Act, ClusterSpec, Deck, DeckClaim, Predicate, Slide, Wait
-from talk.stage.backend import ActResult, Progress, TalkBackendError
-from talk.stage.performance import Performance
+from talk.stage.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.performance import RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.stage.decks import KEY, cue, deck, slide
 
@@ -27,7 +27,7 @@ class Gated(SimulatedBackend):
         self.failure: Exception | None = None
 
     async def prepare(
-        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
+        self, spec: ClusterSpec, *, fresh: bool, progress: ProgressSink, slide: int = 0
     ) -> bool:
         self.making += 1
         self.most = max(self.most, self.making + self.doing)
@@ -40,7 +40,7 @@ class Gated(SimulatedBackend):
         finally:
             self.making -= 1
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         self.doing += 1
         self.most = max(self.most, self.making + self.doing)
         try:
@@ -52,7 +52,7 @@ class Gated(SimulatedBackend):
             self.doing -= 1
 
 
-async def turns(performance: Performance, count: int = 5) -> None:
+async def turns(performance: RunningTalk, count: int = 5) -> None:
     """Yield to the event loop `count` times, and update the running talk after each time."""
     for _ in range(count):
         await asyncio.sleep(0)
@@ -61,7 +61,7 @@ async def turns(performance: Performance, count: int = 5) -> None:
 
 async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     backend = Gated()
-    hurried = Performance(
+    hurried = RunningTalk(
         deck(*(slide(n, need=ClusterSpec(nodes=n, answers_per_s=0)) for n in (1, 2, 3))), backend
     )
     hurried.go_to_slide(0)
@@ -82,7 +82,7 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
 
 async def test_cluster_is_not_replaced_during_an_action() -> None:
     backend = Gated()
-    performance = Performance(
+    performance = RunningTalk(
         deck(
             slide(1, cue(Act("kill", ("n3",)), on=KEY), need=THREE),
             slide(2, need=ClusterSpec(nodes=2)),
@@ -108,7 +108,7 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
 
 async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     backend = Gated()
-    performance = Performance(
+    performance = RunningTalk(
         deck(slide(1, cue(Act("audit"), on=KEY), need=THREE), slide(2, need=ClusterSpec(nodes=2))),
         backend,
     )
@@ -130,7 +130,7 @@ async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
 
 async def test_action_of_the_previous_slide_does_not_complete_a_current_one() -> None:
     backend = Gated()
-    again = Performance(
+    again = RunningTalk(
         deck(slide(1, cue(Act("play", ("modulo",)), Act("heal"))), slide(2)), backend
     )
     again.go_to_slide(0)
@@ -156,7 +156,7 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
     backend = Gated()
     backend.open.set()
     backend.failure = error
-    performance = Performance(
+    performance = RunningTalk(
         deck(slide(1, need=THREE), slide(2, cue(Act("heal"))), slide(3)), backend
     )
     performance.go_to_slide(0)
@@ -178,12 +178,12 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
 
 async def test_progress_count_updates_one_line() -> None:
     class Counting(SimulatedBackend):
-        async def perform(self, act: Act, progress: Progress) -> ActResult:
+        async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
             for message in ("n4 joins", "n5 joins", "500 keys written", "1,000 keys written"):
                 progress(message)
-            return ActResult("10 keys moved")
+            return ActionResult("10 keys moved")
 
-    performance = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
+    performance = RunningTalk(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
     performance.go_to_slide(0)
     await performance.wait_until_idle()
     performance.tick()
@@ -193,7 +193,7 @@ async def test_progress_count_updates_one_line() -> None:
 
 
 async def test_a_new_cluster_begins_with_an_empty_view() -> None:
-    performance = Performance(
+    performance = RunningTalk(
         deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
     )
     performance.go_to_slide(0)
@@ -224,7 +224,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         claims=claims,
         need=THREE,
     )
-    performance = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
+    performance = RunningTalk(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
     performance.go_to_slide(0)
     for _ in range(2_000):
         await performance.wait_until_idle()
@@ -232,7 +232,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         if not performance.is_busy and performance.director.wait_reason() == "end":
             break
         await performance.backend.pass_time(50 * MS)
-    performance.finish()
+    performance.finish_slide()
     judged = performance.shown[-1].results
     assert judged[0].state == "broken", "a transient suspicion breaks the claim"
     assert judged[1].state == "held"
@@ -242,9 +242,9 @@ async def test_transient_state_during_an_action_is_observed() -> None:
 
 async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
     class Slow(SimulatedBackend):
-        async def perform(self, act: Act, progress: Progress) -> ActResult:
+        async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
             done = await super().perform(act, progress)
-            self.play(SECOND)  # The action returns long after the room has restarted.
+            self.simulate_for(SECOND)  # The action returns long after the room has restarted.
             return done
 
     back = DeckClaim(
@@ -256,7 +256,7 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
         claims=(back,),
         need=ClusterSpec(nodes=1, rooms=2, architecture="single"),
     )
-    performance = Performance(Deck("", (whole,)), Slow(1), unattended=True)
+    performance = RunningTalk(Deck("", (whole,)), Slow(1), unattended=True)
     performance.go_to_slide(0)
     await performance.wait_until_idle()
     performance.tick()
@@ -268,7 +268,7 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
 
 async def test_stop_cancels_pending_work() -> None:
     backend = Gated()
-    performance = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
+    performance = RunningTalk(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
     performance.go_to_slide(0)
     await turns(performance)
     assert performance.is_busy

@@ -11,9 +11,9 @@ import pytest
 
 from cluster.config import MS, SECOND
 from talk.deck.model import Act
-from talk.rehearsal import Rehearsal
-from talk.stage.backend import ActResult, Progress, TalkBackendError
-from talk.stage.performance import NO_RECORDING, ONLY_RECORDING, Performance
+from talk.rehearsal import RehearsalRecorder
+from talk.stage.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.performance import NO_RECORDING, ONLY_RECORDING, RunningTalk
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
@@ -29,7 +29,7 @@ def _path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
     async def rehearse() -> None:
         backend = SimulatedBackend(1)
-        with Rehearsal(path, DECK, backend.now) as rehearsal:
+        with RehearsalRecorder(path, DECK, backend.now) as rehearsal:
             await checked(DECK, backend, rehearsal)
 
     asyncio.run(rehearse())
@@ -39,13 +39,13 @@ def _path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 class Lame(SimulatedBackend):
     """A backend on which actions have no effect."""
 
-    async def perform(self, act: Act, progress: Progress) -> ActResult:
-        return ActResult(f"did not really {act.verb}")
+    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
+        return ActionResult(f"did not really {act.verb}")
 
 
-async def on(path: Path, backend: SimulatedBackend) -> Performance:
+async def on(path: Path, backend: SimulatedBackend) -> RunningTalk:
     """Return a running talk at its second slide, just after n3 was killed."""
-    performance = Performance(DECK, backend)
+    performance = RunningTalk(DECK, backend)
     performance.recording = open_recording(path, DECK, real_time=False)
     performance.go_to_slide(1)
     await performance.wait_until_idle()
@@ -58,7 +58,7 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
     return performance
 
 
-async def play(performance: Performance, us: int) -> None:
+async def play(performance: RunningTalk, us: int) -> None:
     """Advance the clock of the running talk."""
     for _ in range(us // (50 * MS)):
         await performance.wait_until_idle()
@@ -69,7 +69,7 @@ async def play(performance: Performance, us: int) -> None:
 async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     performance = await on(path, SimulatedBackend(7))
     step = performance.director.step
-    assert performance.toggle_recorded_playback()
+    assert performance.try_toggle_replay()
     assert (performance.backend.makes, performance.backend.simulated) == (False, True)
     assert performance.director.slide.number == 2
     assert performance.director.step == step
@@ -104,8 +104,8 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
         performance.step_forward()
     await performance.wait_until_idle()
     performance.tick()
-    assert performance.toggle_recorded_playback()
-    assert performance.toggle_recorded_playback(), "and back again"
+    assert performance.try_toggle_replay()
+    assert performance.try_toggle_replay(), "and back again"
     assert performance.backend.makes
     assert performance.director.preparing
     await performance.stop()
@@ -113,7 +113,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
 
 async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> None:
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
-    performance = Performance(read(text), Lame(1))
+    performance = RunningTalk(read(text), Lame(1))
     performance.recording = open_recording(path, performance.deck, real_time=False)
     performance.go_to_slide(1)
     await performance.wait_until_idle()
@@ -133,8 +133,8 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
 
 async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> None:
     performance = await on(path, SimulatedBackend(3))
-    performance.toggle_recorded_playback()
-    performance.toggle_recorded_playback()
+    performance.try_toggle_replay()
+    performance.try_toggle_replay()
     await performance.wait_until_idle()
     performance.tick()
     assert (performance.backend.makes, performance.backend.simulated) == (True, True)
@@ -149,7 +149,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
         async def prepare(self, *_: object, **__: object) -> bool:  # type: ignore[override]
             raise TalkBackendError("there is no memory left")
 
-    performance = Performance(DECK, Broken(1))
+    performance = RunningTalk(DECK, Broken(1))
     performance.recording = open_recording(path, DECK, real_time=False)
     performance.go_to_slide(1)
     await performance.wait_until_idle()
@@ -160,12 +160,12 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
 
 
 async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
-    performance = Performance(DECK, SimulatedBackend(1))
-    assert not performance.toggle_recorded_playback()
+    performance = RunningTalk(DECK, SimulatedBackend(1))
+    assert not performance.try_toggle_replay()
     assert performance.director.notice == NO_RECORDING
     await performance.stop()
-    alone = Performance(DECK, open_recording(path, DECK, real_time=False))
-    assert not alone.toggle_recorded_playback()
+    alone = RunningTalk(DECK, open_recording(path, DECK, real_time=False))
+    assert not alone.try_toggle_replay()
     assert alone.director.notice == ONLY_RECORDING
     await alone.stop()
 

@@ -10,7 +10,7 @@ import pytest
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck, read_deck
 from talk.deck.versions import matching_slide_index
-from talk.stage.performance import Performance
+from talk.stage.performance import RunningTalk
 from talk.stage.reload import DeckReloader
 from talk.stage.simulated import SimulatedBackend
 
@@ -27,7 +27,7 @@ class EditedTalk:
     def __init__(self, folder: Path, text: str) -> None:
         self.path = folder / "deck.md"
         self.path.write_text(text)
-        self.performance = Performance(open_deck(str(self.path)), SimulatedBackend(1))
+        self.performance = RunningTalk(open_deck(str(self.path)), SimulatedBackend(1))
         self.director = self.performance.director
         self.performance.go_to_slide(1)
         self.performance.tick()

@@ -28,7 +28,7 @@ from tui.dashboard.app import MasterlessApp
 from tui.dashboard.compare_player import NO_FAULTS_HERE
 from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.frame_widget import FrameView
-from tui.dashboard.options import DashboardOptions, startup_progress
+from tui.dashboard.options import DashboardOptions, startup_progress_text
 from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.keys import BY_ACTION, KEYS, help_text
 from tui.names import SCREEN_TITLES, TAB_DIGITS
@@ -55,7 +55,7 @@ async def test_startup_screen_shows_the_node_that_it_waits_for() -> None:
 
     app = MasterlessApp(begin, DashboardOptions(starting_nodes=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, startup_progress(app.options, app.feed.view))
+        await see_text(pilot, startup_progress_text(app.options, app.feed.view))
         assert "n1" in shown(app)
 
 
@@ -150,7 +150,7 @@ async def test_fault_shortcut_acts_at_once_and_reports_the_result() -> None:
         await see_cluster(pilot)
         await pilot.press("k")
         await see_notice(pilot, app.state.selection.selected or "a node is selected")
-        assert not app.faults.busy
+        assert not app.faults.is_injecting
         await pilot.press("escape", "up", "up", "k")
         await see_notice(pilot, FAULTS["kill"].progress_text.format("n4").capitalize())
         assert hands.done == []
@@ -406,22 +406,23 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        app.do("kill")
+        app.perform_action("kill")
         assert app.displayed_scene().notice == (
             f"Selected {app.state.selection.selected}. Press k again to kill it, or select another node."
         )
-        app.do("back")
-        app.do("next_node")
-        app.do("copy")
+        app.perform_action("back")
+        app.perform_action("next_node")
+        app.perform_action("copy")
         assert app.displayed_scene().notice == f"Copied {app.clipboard}"
-        app.do("kill")
+        app.perform_action("kill")
         assert app.displayed_scene().notice == "Killing n1…"
-        app.do("freeze")
+        app.perform_action("freeze")
         hands.go.set()
         await see_text(
             pilot, "kill n1, done. The display shows the past; press L to return to live."
         )
         assert "Enlarge the terminal" in " ".join(app.frame(app.displayed_scene(), 39, 11).lines())
     assert (
-        startup_progress(DashboardOptions(starting_nodes=5), ClusterView()) == "Starting n1 of 5…"
+        startup_progress_text(DashboardOptions(starting_nodes=5), ClusterView())
+        == "Starting n1 of 5…"
     )

@@ -20,7 +20,7 @@ from tests.tui.story import DEAD
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
 from tui.recording.playback import EARLIEST_MOMENT
-from tui.scene import clock
+from tui.scene import format_clock
 
 
 async def test_command_is_typed_completed_and_executed() -> None:
@@ -102,7 +102,7 @@ async def test_at_command_seeks_to_a_time() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        moment = clock(app.displayed_scene(), DEAD - 2_000_000)
+        moment = format_clock(app.displayed_scene(), DEAD - 2_000_000)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")
         await see_text(pilot, f"FROZEN  {moment}")
         await pilot.press("colon", *letters("live"), "enter")
@@ -150,7 +150,7 @@ async def test_successful_command_clears_the_previous_error() -> None:
             await see(pilot, lambda expected=expected: expected in shown(app).splitlines()[-1])
             await pilot.press("colon", *letters("theme light"), "enter")
             await see(pilot, lambda expected=expected: expected not in shown(app).splitlines()[-1])
-        moment = clock(app.displayed_scene(), app.displayed_scene().now, 0)
+        moment = format_clock(app.displayed_scene(), app.displayed_scene().now, 0)
         await pilot.press("colon", *letters("at 00:00:01"), "enter")
         await see_text(pilot, EARLIEST_MOMENT)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")

@@ -10,11 +10,11 @@ from rich.console import Console
 from textual.app import App, ComposeResult
 
 from tui.dashboard.frame_widget import FrameView
-from tui.draw.frame import Cells, Frame, Ink, ink_index
+from tui.draw.frame import CellStyle, Frame, OverlayCells, intern_style
 from tui.draw.themes import Appearance
 
 SIZE = 30, 8
-INKS = [ink_index(Ink(role)) for role in ("", "good", "owner3")]
+INKS = [intern_style(CellStyle(role)) for role in ("", "good", "owner3")]
 OUTPUT_TOKEN = re.compile(r"\x1b\[(\d+)(?:;(\d+))?H|\x1b\[([\d;]*)m|(.)")
 
 
@@ -53,7 +53,7 @@ async def test_incremental_updates_equal_a_full_repaint() -> None:
     random = Random(4)
     width, height = SIZE
 
-    def cells(count: int) -> Cells:
+    def cells(count: int) -> OverlayCells:
         places = [(random.randrange(height), random.randrange(width)) for _ in range(count)]
         return {place: (random.choice("ab⠿漢"), random.choice(INKS)) for place in places}
 
@@ -65,12 +65,12 @@ async def test_incremental_updates_equal_a_full_repaint() -> None:
         for _ in range(40):
             standing = Frame(width, height)
             for (y, x), (char, ink) in cells(30).items():
-                standing.put(x, y, char, ink)
+                standing.set_cell(x, y, char, ink)
             for _ in range(9):
                 standing.text(random.randrange(-2, width), random.randrange(height), "日本e\u0301")
-            view.show(standing.with_cells(cells(9)))
+            view.show(standing.with_overlay(cells(9)))
             for _ in range(random.randrange(3)):
-                view.move(cells(9))
+                view.update_cells(cells(9))
             terminal.write(view.render_changes())
             repainted = Terminal(view)
             repainted.repaint()

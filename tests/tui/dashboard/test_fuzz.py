@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import ManualFault, Play, Setup
-from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.session import InteractiveSim
 from tests.tui.headless import (
     COLOUR,
     see,
@@ -44,19 +44,19 @@ STARTS_WITHIN = 300
 def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Record a simulation with a killed and restarted node, a cut link and a paused node."""
     path = tmp_path_factory.mktemp("fuzz") / "incident.rec"
-    watched = WatchedWorld(Setup(11, 5))
+    watched = InteractiveSim(Setup(11, 5))
     world = watched.world
     facts = watched.take_facts()
     start = facts[0].at if facts else 0
     with Recorder(path, "sim", start, "sim") as recorder:
-        recorder.observe(facts, start)
+        recorder.record_facts(facts, start)
         for tenth in range(WHOLE):
             if tenth in ACTS:
-                watched.act(ACTS[tenth])
+                watched.apply_action(ACTS[tenth])
             until = world.now + SLICE_US
-            while not watched.advance(Play(until, 10 * SECOND)):
-                recorder.observe(watched.take_facts(), world.now)
-            recorder.observe(watched.take_facts(), world.now)
+            while not watched.try_advance(AdvanceTime(until, 10 * SECOND)):
+                recorder.record_facts(watched.take_facts(), world.now)
+            recorder.record_facts(watched.take_facts(), world.now)
     return path
 
 

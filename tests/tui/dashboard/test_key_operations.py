@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from textual.events import Paste
 
 from cluster.values.members import NodeId
-from cluster.values.versions import CopyShown
+from cluster.values.versions import ReplicaJson
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard import key_inspector
@@ -20,7 +20,7 @@ from tui.dashboard.actions import SHOWING_PAST
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.command_line import EMPTY_KEY, EMPTY_VALUE, TOO_LONG
 from tui.dashboard.feed import KEY_MARK
-from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node
+from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_coordinator
 from tui.dashboard.options import DashboardOptions
 from tui.line_editor import LINE_MAX
 from tui.view.key_inspection import KeyCopy, KeyReadResult
@@ -29,7 +29,7 @@ from tui.view.key_operation import (
     KeyOutcome,
     describe_operation,
     format_stored_value,
-    mark_label,
+    timeline_label,
 )
 from tui.view.model import ClusterView
 from tui.web.dashboard_page import RelayedApp, ViewerOperation, ViewerRelay, encode_message
@@ -66,7 +66,9 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
         assert scene.operation is not None
         assert scene.notice == describe_operation(scene.operation)
         marks = [mark for mark in app.feed.playback.timeline.marks if mark.kind == KEY_MARK]
-        assert [(mark.t, mark.label) for mark in marks] == [(QUIET, mark_label(scene.operation))]
+        assert [(mark.t, mark.label) for mark in marks] == [
+            (QUIET, timeline_label(scene.operation))
+        ]
 
 
 async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
@@ -107,7 +109,7 @@ async def test_read_only_dashboard_refuses_to_write_and_only_looks_a_key_up() ->
         await pilot.press("w")
         await see_notice(pilot, READ_ONLY)
         app.command_line.run_command("put cat meow")
-        assert (app.command_line.line, app.keys.followed_key) == (None, "")
+        assert (app.command_line.input_line, app.keys.followed_key) == (None, "")
         app.command_line.run_command("get cat")
         assert (app.state.selection.screen, app.keys.followed_key) == ("key", "cat")
         assert (app.displayed_scene().writable, app.keys.operations.latest) == (False, None)
@@ -121,14 +123,14 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
     round_ended = asyncio.Event()
 
     async def copy_of(name: NodeId, _address: str, _key: str) -> KeyCopy:
-        return KeyCopy(name, 1, CopyShown(name, True, {}, ()))
+        return KeyCopy(name, 1, ReplicaJson(name, True, {}, ()))
 
     async def read(name: NodeId, _address: str, _key: str, r: int) -> KeyReadResult:
         quorums.append(r)
         return KeyReadResult(name, r, 404, 1)
 
     monkeypatch.setattr(key_inspector, "read_replica", copy_of)
-    monkeypatch.setattr(key_inspector, "_read", read)
+    monkeypatch.setattr(key_inspector, "_quorum_read", read)
     changes: list[None] = []
 
     def changed() -> None:
@@ -165,9 +167,9 @@ async def test_keys_tab_leaves_the_shortcuts_alone_and_slash_finds_a_key() -> No
 
 def test_request_avoids_a_selected_node_that_is_down() -> None:
     view = view_at(DEAD)
-    assert choose_node(view, DEAD, "cat", N1) == N1
-    assert choose_node(view, DEAD, "cat", N4) in view.nodes.keys() - {N4}
-    assert choose_node(ClusterView(), DEAD, "cat", None) is None
+    assert choose_coordinator(view, DEAD, "cat", N1) == N1
+    assert choose_coordinator(view, DEAD, "cat", N4) in view.nodes.keys() - {N4}
+    assert choose_coordinator(ClusterView(), DEAD, "cat", None) is None
 
 
 @pytest.mark.parametrize(("has_token", "has_store"), [(True, True), (True, False), (False, True)])
@@ -229,4 +231,4 @@ def test_stored_values_are_shown_without_control_characters() -> None:
 def test_wording_of_results(outcome: KeyOutcome, notice: str, label: str) -> None:
     operation = replace(PUT, outcome=outcome, replicas=(N1, N4), detail="no quorum")
     assert describe_operation(operation).startswith(notice)
-    assert mark_label(operation) == label
+    assert timeline_label(operation) == label

@@ -15,8 +15,8 @@ from tui.screens.registry import PAINTERS
 
 READS_ALL = """
 import asyncio, sys
-from tui.dashboard.pacing import SLOW_MODULES, PAINTERS, import_painters
-import_painters()
+from tui.dashboard.pacing import SLOW_MODULES, PAINTERS, import_screen_modules
+import_screen_modules()
 assert all(module in sys.modules for module in (*PAINTERS.values(), *SLOW_MODULES))
 from cluster.api.http_client import HttpApiClient
 async def create_client():  # The Keys tab creates this client too. The client sends no request.

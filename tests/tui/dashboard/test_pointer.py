@@ -23,7 +23,7 @@ from tui.dashboard.app import MasterlessApp
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import NO_WAY_BACK
-from tui.draw.frame import Button, Jump, TimeRange
+from tui.draw.frame import Button, ScreenLink, TimeRange
 from tui.keys import SCREENS
 from tui.recording.playback import MARKED_LIVE
 
@@ -73,7 +73,7 @@ async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
-        line = app.feed.playback.line(app.feed.live_time())
+        line = app.feed.playback.status(app.feed.live_time())
         frame = app.frame(app.displayed_scene(), 120, 36)
         hit = max((h for h in frame.hits if isinstance(h.target, TimeRange)), key=lambda h: h.width)
         middle = hit.x + hit.width // 2
@@ -109,12 +109,12 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
         await see(pilot, lambda: shown(app).splitlines()[21] != newest)
         assert app.state.selection.scroll == 3
         for _ in range(500):
-            app.do("older")
+            app.perform_action("older")
         top = app.state.selection.scroll
-        app.do("older")
+        app.perform_action("older")
         assert app.state.selection.scroll == top, "the wheel must not run past the first line"
         for _ in range(500):
-            app.do("newer")
+            app.perform_action("newer")
         await see(pilot, lambda: shown(app).splitlines()[21] == newest)
         await pilot.press("question_mark")
         await see(pilot, lambda: app.state.selection.help)
@@ -146,7 +146,9 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
         await heard(pilot, app)
         frame = app.frame(app.displayed_scene(), 120, 36)
         jump = next(
-            hit for hit in frame.hits if isinstance(hit.target, Jump) and hit.target.at > KILLED
+            hit
+            for hit in frame.hits
+            if isinstance(hit.target, ScreenLink) and hit.target.at > KILLED
         )
         await pilot.click(FrameView, offset=(jump.x, jump.y))
         await see_screen(pilot, "flow")
@@ -161,7 +163,7 @@ async def test_every_screen_has_a_button_and_a_link() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
         for screen in SCREENS:
-            app.do(screen)
+            app.perform_action(screen)
             frame = app.frame(app.displayed_scene(), 120, 36)
             assert any(isinstance(hit.target, Button) for hit in frame.hits), screen
             assert frame.link_regions(), screen
@@ -171,7 +173,7 @@ async def test_help_overlay_blocks_clicks_on_the_screen_below() -> None:
     app = dashboard(QUIET)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "n4")
-        app.do("help")
+        app.perform_action("help")
         frame = app.frame(app.displayed_scene(), 80, 24)
         assert {hit.y for hit in frame.hits} == {23}
 

@@ -8,10 +8,10 @@ import pytest
 
 import masterless
 from cluster.config import SECOND
-from cluster.lab.cluster_file import replicas_of_directory
+from cluster.lab.cluster_file import load_or_save_replica_count
 from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.members import NodeId
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text
 from tui.cli.errors import CommandError
@@ -49,12 +49,12 @@ def test_invalid_quorums_are_rejected(text: str) -> None:
 
 
 def test_simulation_uses_the_chosen_replicas_and_quorums() -> None:
-    watched = WatchedWorld(Setup(1, 5, rooms=0, answers_per_s=0, replicas=5))
+    watched = InteractiveSim(Setup(1, 5, rooms=0, answers_per_s=0, replicas=5))
     watched.world.run(watched.world.now + 4 * SECOND)
     counts: list[int] = []
     for kind, r, w in (("put", 0, 0), ("put", 0, 5), ("get", 1, 0), ("get", 4, 0)):
         operation = KeyOperation(kind, "cat", "meow", NodeId("n1"), r=r, w=w)
-        watched.act(to_request(len(counts), operation))
+        watched.apply_action(to_request(len(counts), operation))
         watched.world.run(watched.world.now + SECOND // 2)
         counts.append(len(with_result(operation, watched.requests.take_results()[0]).replicas))
     assert counts == [3, 5, 1, 4]
@@ -71,8 +71,8 @@ def test_replicas_that_the_cluster_cannot_honour_are_a_usage_error(line: str) ->
 
 
 def test_data_directory_keeps_its_number_of_replicas(tmp_path: Path) -> None:
-    assert replicas_of_directory(tmp_path, 5) == 5
+    assert load_or_save_replica_count(tmp_path, 5) == 5
     (tmp_path / "n1" / "data").mkdir(parents=True)
-    assert replicas_of_directory(tmp_path, None) == 5
+    assert load_or_save_replica_count(tmp_path, None) == 5
     with pytest.raises(LabError):
-        replicas_of_directory(tmp_path, 3)
+        load_or_save_replica_count(tmp_path, 3)

@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.links import MAY_DIFFER, link_notice, parse_link
+from cluster.sim.interactive.links import MAY_DIFFER, parse_link, replay_notice_text
 from tests.sim.stepping.support import play, stepping
 from tests.tui.dashboard.test_app import see, see_text, shown
-from tui.app import connect_simulation
+from tui.app import attach_simulation
 from tui.commands import InvalidCommandError, completions, parse_command
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
@@ -79,7 +79,7 @@ async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
 
     options = DashboardOptions(title="sim", store=source, steps=source)
     app = MasterlessApp(begin, options, now=lambda view: max(source.now, view.at), clockwork=source, environ={})  # fmt: skip
-    source.on_step = app.steps.sync
+    source.on_step = app.steps.sync_with_simulator
     try:
         async with app.run_test(size=(80, 24)) as pilot:
             await see(pilot, lambda: app.feed.view.load is not None)
@@ -119,10 +119,10 @@ async def opened(fragment: str):
         return source, source
 
     options = DashboardOptions(
-        title="sim", greeting=link_notice(link, ""), store=source, steps=source
+        title="sim", greeting=replay_notice_text(link, ""), store=source, steps=source
     )
     app = MasterlessApp(begin, options, now=lambda view: max(source.now, view.at), clockwork=source, environ={})  # fmt: skip
-    connect_simulation(app, source)
+    attach_simulation(app, source)
     try:
         async with app.run_test(size=(80, 24)) as pilot:
             await see(pilot, lambda: source.now >= link.shown_from and not source.rewinding_to)

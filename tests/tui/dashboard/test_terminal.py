@@ -221,12 +221,12 @@ def test_terminal_is_restored_after_a_signal(
 
 WAIT_FOR_SIGTERM = """
 import asyncio, signal
-from tui.app import leave_on_signal
+from tui.app import exit_on_signal
 
 async def main():
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     # The callback doesn't exit, like an app whose writer thread has died.
-    leave_on_signal(lambda: None)
+    exit_on_signal(lambda: None)
     print("ready", end="", flush=True)
     await asyncio.Event().wait()
 

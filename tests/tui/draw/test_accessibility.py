@@ -129,15 +129,17 @@ def test_no_color_variable_and_mono_palette_disable_colour() -> None:
 
 def test_reduced_motion_updates_once_per_second() -> None:
     still = initial_appearance(AppearanceOptions(motion=False), TERMINAL)
-    assert still.frame_interval_us(has_new_facts=True, large=False) == SECOND
+    assert still.frame_interval_us(has_new_events=True, is_large_cluster=False) == SECOND
     usual = initial_appearance(AppearanceOptions(), TERMINAL)
-    assert usual.frame_interval_us(has_new_facts=True, large=False) < usual.frame_interval_us(
-        has_new_facts=True, large=True
+    assert usual.frame_interval_us(
+        has_new_events=True, is_large_cluster=False
+    ) < usual.frame_interval_us(has_new_events=True, is_large_cluster=True)
+    assert usual.frame_interval_us(has_new_events=False, is_large_cluster=False) < SECOND
+    figures = usual.frame_interval_us(
+        has_new_events=True, is_large_cluster=False, only_metrics_changed=True
     )
-    assert usual.frame_interval_us(has_new_facts=False, large=False) < SECOND
-    figures = usual.frame_interval_us(has_new_facts=True, large=False, only_metrics_changed=True)
     assert (
-        usual.frame_interval_us(has_new_facts=True, large=False)
+        usual.frame_interval_us(has_new_events=True, is_large_cluster=False)
         < figures
-        < usual.frame_interval_us(has_new_facts=False, large=False)
+        < usual.frame_interval_us(has_new_events=False, is_large_cluster=False)
     )

@@ -7,7 +7,7 @@ from itertools import combinations
 import pytest
 
 from tui.draw.cluster_drawing import Arrow, ClusterDiagram, RingMarker, draw_cluster
-from tui.draw.frame import ink_at
+from tui.draw.frame import style_by_id
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import overlaps
 from tui.draw.panel import Box
@@ -92,7 +92,7 @@ def test_small_band_shows_every_single_unhealthy_partition() -> None:
     for partition in range(256):
         arcs = tuple(Arc("bad", "full", 2) if p == partition else Arc("band") for p in range(256))
         frame = draw_ring(RingGeometry(36, 11), arcs, "braille")
-        assert "bad" in {ink_at(ink).fg for ink in set().union(*frame.inks)}
+        assert "bad" in {style_by_id(ink).fg for ink in set().union(*frame.inks)}
 
 
 def test_small_picture_of_a_split_names_every_node() -> None:

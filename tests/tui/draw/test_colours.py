@@ -13,7 +13,7 @@ from rich.color_triplet import ColorTriplet
 
 from tests.tui.draw.colour_vision import EYES, Eyes, apart, contrast, difference
 from tests.tui.draw.every_screen import frames
-from tui.draw.frame import Frame, Ink, ink_at, ink_index
+from tui.draw.frame import CellStyle, Frame, intern_style, style_by_id
 from tui.draw.themes import COLOURS, PALETTES, ColourDepth, Palette, Theme
 
 COLOURED: Final[tuple[Palette, ...]] = ("dark", "light", "contrast")
@@ -30,19 +30,19 @@ DECORATION: Final = ("rule", "thread", "track", "border", "band")
 TUI: Final = Path(__file__).parents[3] / "tui"
 
 
-def shown(theme: Theme, ink: Ink) -> tuple[str, str]:
+def shown(theme: Theme, ink: CellStyle) -> tuple[str, str]:
     """Return the foreground and background colours of a cell style, as #rrggbb."""
-    return tuple(_hex(colour.get_truecolor()) for colour in theme.colours(ink))
+    return tuple(_hex(colour.get_truecolor()) for colour in theme.fg_and_bg_colours(ink))
 
 
 def _hex(triplet: ColorTriplet) -> str:
     return triplet.hex
 
 
-def written(frame: Frame) -> set[Ink]:
+def written(frame: Frame) -> set[CellStyle]:
     """Return the cell styles that are used for text and numbers."""
     return {
-        ink_at(ink)
+        style_by_id(ink)
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
         for char, ink in zip(chars, inks, strict=True)
         if char.isalnum()
@@ -67,7 +67,7 @@ def test_colour_metrics_match_published_values() -> None:
 
 @pytest.mark.slow
 def test_all_screen_text_has_enough_contrast_in_every_theme() -> None:
-    inks: dict[Ink, str] = {}
+    inks: dict[CellStyle, str] = {}
     for name, frame in frames():
         for ink in written(frame):
             inks.setdefault(ink, name)
@@ -95,18 +95,18 @@ def test_every_text_role_has_enough_contrast_on_every_muted_background(
     roles = [role for role in roles if role not in ("badge", "frozen")]
     for role in [*roles, *(f"owner{number}" for number in range(8))]:
         for behind in ("", "selected.bg"):
-            ratio = contrast(*shown(theme, Ink(role, behind)))
+            ratio = contrast(*shown(theme, CellStyle(role, behind)))
             assert ratio >= TEXT_MIN[palette], f"{role} on {behind or 'the ground'}: {ratio:.2f}"
     for behind in [*(f"owner{number}" for number in range(8)), "selection"]:
-        assert contrast(*shown(theme, Ink("badge", behind))) >= TEXT_MIN[palette]
-    assert contrast(*shown(theme, Ink("frozen", "frozen.bg"))) >= TEXT_MIN[palette]
+        assert contrast(*shown(theme, CellStyle("badge", behind))) >= TEXT_MIN[palette]
+    assert contrast(*shown(theme, CellStyle("frozen", "frozen.bg"))) >= TEXT_MIN[palette]
 
 
 @pytest.mark.parametrize("palette", COLOURED)
 def test_second_band_of_every_owner_has_enough_contrast(palette: Palette) -> None:
     theme = Theme("truecolor", palette)
     for number in range(8):
-        assert contrast(*shown(theme, Ink(f"owner{number}b"))) >= BAND_MIN[palette]
+        assert contrast(*shown(theme, CellStyle(f"owner{number}b"))) >= BAND_MIN[palette]
 
 
 @pytest.mark.parametrize("eyes", EYES)
@@ -117,7 +117,7 @@ def test_eight_owner_colours_are_distinguishable(
 ) -> None:
     # Any two of these colours can belong to adjacent series of a chart.
     theme = Theme(depth, palette)
-    hues = [shown(theme, Ink(f"owner{number}"))[0] for number in range(8)]
+    hues = [shown(theme, CellStyle(f"owner{number}"))[0] for number in range(8)]
     for one, other in combinations(hues, 2):
         assert apart(one, other, eyes) >= APART_MIN[depth], f"{one} {other}"
 
@@ -127,7 +127,7 @@ def test_the_bands_of_one_owner_differ_in_every_depth(palette: Palette) -> None:
     for depth in ("truecolor", "256"):
         theme = Theme(depth, palette)
         for number in range(8):
-            bands = {shown(theme, Ink(f"owner{number}{band}"))[0] for band in ("", "b", "c")}
+            bands = {shown(theme, CellStyle(f"owner{number}{band}"))[0] for band in ("", "b", "c")}
             assert len(bands) == 3
 
 
@@ -154,6 +154,6 @@ def test_only_themes_define_colours() -> None:
 def test_monochrome_styles_have_no_colour() -> None:
     roles = COLOURS["dark"].roles
     for theme in (Theme("none"), Theme("truecolor", "mono")):
-        for ink in [*(Ink(role) for role in roles), *(Ink("", role) for role in roles)]:
-            style = theme.style(ink_index(ink))
+        for ink in [*(CellStyle(role) for role in roles), *(CellStyle("", role) for role in roles)]:
+            style = theme.style(intern_style(ink))
             assert style.color == style.bgcolor == Color.default()

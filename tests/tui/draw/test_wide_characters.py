@@ -31,7 +31,7 @@ def test_quick_test_accepts_only_characters_of_one_cell() -> None:
 def test_wide_character_takes_two_cells_and_combining_character_none() -> None:
     frame = Frame(8, 1)
     assert frame.text(0, 0, f"日{ACCENTED}") == 3
-    frame.right(8, 0, "本|")
+    frame.text_right(8, 0, "本|")
     assert frame.lines() == [f"日{ACCENTED}  本|"]
 
 
@@ -49,12 +49,12 @@ def test_row_keeps_the_width_of_the_frame() -> None:
     for _ in range(2_000):
         text, x = "".join(random.choices(pieces, k=3)), random.randrange(-3, 13)
         picture = Frame(3, 1)
-        picture.runs(0, 0, [(text, "good")])
+        picture.write_spans(0, 0, [(text, "good")])
         if random.random() < 0.3:
             frame.paste(picture, max(0, x), 0)
         else:
             frame.text(x, 0, text)
-        assert cell_len("".join(frame.row(0))) == frame.width, frame.chars
+        assert cell_len("".join(frame.row_cells(0))) == frame.width, frame.chars
 
 
 def test_svg_places_text_in_its_cells() -> None:

@@ -22,7 +22,7 @@ from tui.engines.errors import PollError
 from tui.engines.poll import Poll
 from tui.scene import Scene
 from tui.screens.overview import screen as home
-from tui.status.text.finding_text import describe
+from tui.status.text.finding_text import describe_finding
 from tui.view.model import ClusterView
 
 
@@ -96,7 +96,7 @@ class Observation(NamedTuple):
         assert actual == (diagnosis, nodes, must_start), actual
         assert self.codes[:1] == ([self.finding.code] if self.finding.alarm else []), self.codes
         assert self.status.fine != self.finding.alarm
-        message = describe(self.finding)
+        message = describe_finding(self.finding)
         assert all(datum in message for datum in data), message
 
 

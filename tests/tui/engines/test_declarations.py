@@ -24,7 +24,7 @@ from tui.screens.panels.stages import stage_titles
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import verdict
-from tui.status.state.observed import key_problem, ring_name
+from tui.status.state.observed import invalid_key_reason, ring_name
 from tui.status.state.placement import locate_key
 from tui.status.state.system import traits_of
 from tui.view.model import NodeView
@@ -91,7 +91,7 @@ def test_stages_have_the_declared_titles(module: str) -> None:
 def test_only_the_declared_key_rules_apply(module: str) -> None:
     traits = declared_traits(module)
     view = polled(traits).view
-    assert bool(key_problem(view, TEMPLATE, "_key")) is traits.document_ids
+    assert bool(invalid_key_reason(view, TEMPLATE, "_key")) is traits.document_ids
     location = locate_key(view, SLOTS, "a{foo}b")
     assert (location and location.slot) == (12182 if traits.crc16_slots else None)
 

@@ -10,11 +10,11 @@ from time import monotonic, time_ns
 from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact
 from cluster.values.members import MemberState, NodeId
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 from tui.sources.polled import ExternalClusterSource
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.model import ClusterView
 
 
@@ -60,13 +60,17 @@ class Watcher:
 
     def is_healthy(self, size: int) -> bool:
         """Return whether `size` nodes respond and agree, and no alarm is raised."""
-        result = status(self.view, now())
-        return len(agreement(self.view, now()).observers) == size and result.agree and result.fine
+        result = build_status(self.view, now())
+        return (
+            len(member_agreement(self.view, now()).observers) == size
+            and result.agree
+            and result.fine
+        )
 
     def agreed(self, name: str) -> MemberState | None:
         """Return the state of a node according to its peers, or None if they disagree."""
-        subject = agreement(self.view, now()).subjects.get(NodeId(name))
-        held = subject.majority if subject is not None and subject.agreed else None
+        subject = member_agreement(self.view, now()).subjects.get(NodeId(name))
+        held = subject.majority if subject is not None and subject.is_unanimous else None
         return held.state if held is not None else None
 
     def record(self, name: str) -> Incident:

@@ -9,7 +9,7 @@ from types import ModuleType
 
 from tests.tui.engines.scenario import Observation, Scenario
 from tui.status.health.verdict import verdict
-from tui.status.text.finding_text import describe
+from tui.status.text.finding_text import describe_finding
 
 
 def _messages(seen: Observation) -> str:
@@ -19,7 +19,7 @@ def _messages(seen: Observation) -> str:
     if seen.view.troubles:
         lines.append(f"narrow:  {verdict(seen.view, seen.poll.at).text_for_width(78)}")
     for finding in seen.view.troubles:
-        lines.append(f"finding: {describe(finding)}")
+        lines.append(f"finding: {describe_finding(finding)}")
         if finding.outlook:
             lines.append(f"outlook: {finding.outlook}")
     if seen.failure is not None:

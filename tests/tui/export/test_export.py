@@ -20,10 +20,10 @@ from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.draw.svg import QUARTERS
 from tui.export.files import (
     ExportOptions,
-    export_frames,
     export_timeline,
     partial_export_notes,
     render_animated_svg,
+    timestamped_frames,
 )
 from tui.recording.reader import Recording
 
@@ -38,7 +38,9 @@ def readme_animation() -> str:
     """Return the README's animation. It has two frames per second to keep the file small."""
     options = ExportOptions(width=120, height=36, at_us=500_000, lasting_us=12_000_000, live=True)
     with Recording(README_RECORDING) as recording:
-        return render_animated_svg(list(export_frames(recording, options))[::2], options.palette)
+        return render_animated_svg(
+            list(timestamped_frames(recording, options))[::2], options.palette
+        )
 
 
 @pytest.mark.slow

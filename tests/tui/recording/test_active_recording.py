@@ -24,7 +24,7 @@ def path(tmp_path: Path) -> Path:
 def begun(path: Path) -> Recorder:
     """Return an open recorder that has written some events."""
     recorder = Recorder(path, "story", FACTS[0].at)
-    recorder.observe(FACTS, FACTS[-1].at)
+    recorder.record_facts(FACTS, FACTS[-1].at)
     return recorder
 
 

@@ -119,7 +119,7 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
         await heard(pilot, app)
         await pilot.press("left_square_bracket")
         for _ in range(4):
-            if app.feed.playback.moment(app.feed.view, DEAD)[1] <= KILLED:
+            if app.feed.playback.displayed_view_and_time(app.feed.view, DEAD)[1] <= KILLED:
                 break
             await pilot.press("left_square_bracket")
         assert app.displayed_scene().now == KILLED
@@ -141,13 +141,13 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
         await heard(pilot, app)
         await pilot.press("6", "comma")
         for _ in range(400):
-            fact = app.feed.playback.line(DEAD).fact
+            fact = app.feed.playback.status(DEAD).fact
             if fact is not None and any(
                 (line.at, line.node) == (fact.at, fact.node) for line in app.feed.view.events
             ):
                 break
             await pilot.press("comma")
-        fact = app.feed.playback.line(DEAD).fact
+        fact = app.feed.playback.status(DEAD).fact
         assert fact is not None
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" ▸ "))
         await see(pilot, lambda: any("▸" in x[:3] for x in shown(app).splitlines()[3:-2]))
@@ -165,7 +165,7 @@ async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
         await see_text(pilot, "REPLAY ½×")
         await pilot.press(*["right_curly_bracket"] * 5)
         await see_text(pilot, "LIVE")
-        assert app.feed.playback.following
+        assert app.feed.playback.is_following_live
 
 
 async def test_save_shortcuts_write_files_and_report_their_paths(
@@ -227,12 +227,12 @@ async def test_playback_starts_and_restarts_at_the_first_drawable_view(
     with Recording(slow_to_speak(tmp_path / "slow.rec")) as timeline:
         assert not is_drawable(timeline.view(timeline.first + 1))
         playback = TimelineView(timeline)
-        assert is_drawable(playback.moment(ClusterView(), 0)[0])
+        assert is_drawable(playback.displayed_view_and_time(ClusterView(), 0)[0])
         assert playback.player.playing
-        playback.press("live", 0)
-        playback.press("freeze", 0)
+        playback.apply_command("live", 0)
+        playback.apply_command("freeze", 0)
         assert playback.player.playing
-        assert is_drawable(playback.moment(ClusterView(), 0)[0])
+        assert is_drawable(playback.displayed_view_and_time(ClusterView(), 0)[0])
 
 
 async def test_input_during_startup_is_shown_and_can_be_cancelled() -> None:

@@ -6,9 +6,16 @@ import json
 
 import pytest
 
-from tui.routes.findings import route_advice
-from tui.routes.options import HostPort, PodSelection, SocksProxy, SshServer, parse_route, parse_via
-from tui.routes.pods import find_pod, list_pods_in_url, parse_pods
+from tui.routes.findings import suggest_tunnel_options
+from tui.routes.options import (
+    HostPort,
+    PodSelection,
+    SocksProxy,
+    SshServer,
+    parse_route,
+    parse_tunnel_url,
+)
+from tui.routes.pods import find_pod, parse_pods, replace_url_hosts_with_pods
 
 
 def pod(name: str, ip: str) -> dict[str, object]:
@@ -31,7 +38,7 @@ PODS = parse_pods(
     ],
 )  # fmt: skip
 def test_route_is_parsed(text: str, route: object) -> None:
-    assert parse_via(text) == route
+    assert parse_tunnel_url(text) == route
 
 
 @pytest.mark.parametrize(
@@ -45,7 +52,7 @@ def test_route_is_parsed(text: str, route: object) -> None:
 )  # fmt: skip
 def test_invalid_route_is_rejected_without_repeating_it(text: str) -> None:
     with pytest.raises(ValueError, match="invalid route") as raised:
-        parse_via(text)
+        parse_tunnel_url(text)
     assert "secret" not in str(raised.value)
 
 
@@ -85,9 +92,14 @@ def test_pod_name_that_looks_like_an_option_is_rejected() -> None:
     ],
 )  # fmt: skip
 def test_url_lists_every_pod(url: str, listed: str) -> None:
-    assert list_pods_in_url(url, PODS, "prod", has_login=not url.startswith("erlang")) == listed
+    assert (
+        replace_url_hosts_with_pods(
+            url, PODS, "prod", allows_credentials=not url.startswith("erlang")
+        )
+        == listed
+    )
 
 
 def test_advice_fits_the_announced_address() -> None:
-    assert "--map 10.0.0.5:6379=127.0.0.1:" in route_advice(["10.0.0.5:6379"])
-    assert "k8s://prod?" in route_advice(["db-1.db.prod.svc.cluster.local"])
+    assert "--map 10.0.0.5:6379=127.0.0.1:" in suggest_tunnel_options(["10.0.0.5:6379"])
+    assert "k8s://prod?" in suggest_tunnel_options(["db-1.db.prod.svc.cluster.local"])

@@ -33,7 +33,7 @@ class ScriptedPods(KubernetesTunnel):
         ]  # fmt: skip
         self.pods = parse_pods(json.dumps({"items": items}).encode())
 
-    def check(self) -> Future[None]:
+    def check_health(self) -> Future[None]:
         done: Future[None] = Future()
         done.set_result(None)
         return done

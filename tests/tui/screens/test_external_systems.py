@@ -15,7 +15,7 @@ from tests.tui.picture import assert_golden_body
 from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START
 from tui.cli.text.json_text import to_json
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.draw.frame import Frame
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.registry import with_secret_file, without_secrets
@@ -33,7 +33,7 @@ from tui.screens.ring import screen as ring
 from tui.screens.rooms import screen as rooms
 from tui.sources.poll_facts import PollDiffer
 from tui.status.health.verdict import verdict
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.model import ClusterView
 
@@ -101,9 +101,9 @@ def test_reported_metric_is_not_listed_as_missing() -> None:
     events = replace(TELLING, metrics=("keys", "ring", "messages"))
     nodes = {name: replace(each, telling=events) for name, each in first.nodes.items()}
     view = replace(first, nodes=nodes)
-    assert reports(view, "keys")
+    assert reports_metric(view, "keys")
     assert not unavailable_reason(view, "ring")
-    assert reports(ClusterView(), "keys"), "our own clusters tell everything"
+    assert reports_metric(ClusterView(), "keys"), "our own clusters tell everything"
 
 
 @pytest.mark.wording
@@ -156,7 +156,7 @@ def test_silence_that_predates_the_first_poll_has_no_duration() -> None:
 
 
 def test_status_json_has_null_for_unreported_fields() -> None:
-    document = json.loads(to_json(status(dead_before_we_came(), START)))
+    document = json.loads(to_json(build_status(dead_before_we_came(), START)))
     assert document["architecture"] is None
     for each in document["nodes"]:
         untold_ = ("share", "keys", "hints", "incarnation", "epoch", "rule")

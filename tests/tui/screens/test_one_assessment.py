@@ -15,11 +15,11 @@ from tests.tui.observed_cluster import D, ObservedCluster
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, scene_at, split_story
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS, paint_screen
-from tui.status.health.checks import lost_disks, nodes_with_failing_api, run_health_checks
+from tui.status.health.checks import nodes_with_failing_api, nodes_with_lost_data, run_health_checks
 from tui.status.health.findings import assess_health
 from tui.status.health.secrets import find_secret_mismatch
 
-CHECKS = (run_health_checks, lost_disks, nodes_with_failing_api, find_secret_mismatch)
+CHECKS = (run_health_checks, nodes_with_lost_data, nodes_with_failing_api, find_secret_mismatch)
 
 
 def scene_of(situation: str) -> Scene:

@@ -1,12 +1,12 @@
 """Helpers that return a cluster's problems as codes, so that tests don't depend on wording."""
 
-from tui.cli.text.status_report import status
-from tui.status.state.agreement import agreement
+from tui.cli.text.status_report import build_status
+from tui.status.state.agreement import member_agreement
 
 
 def reasons(view, now):
     """Return the code and the nodes of each reason in `status --json`."""
-    return [(reason.word, reason.nodes) for reason in status(view, now).reasons]
+    return [(reason.word, reason.nodes) for reason in build_status(view, now).reasons]
 
 
 def diagnoses(view):
@@ -16,7 +16,10 @@ def diagnoses(view):
 
 def all_agree(view, now, count):
     """Return whether exactly `count` nodes respond, agree on the membership and have no problem."""
-    views = agreement(view, now)
+    views = member_agreement(view, now)
     return (
-        views.all and len(views.observers) == count and not view.troubles and not reasons(view, now)
+        views.all_agree
+        and len(views.observers) == count
+        and not view.troubles
+        and not reasons(view, now)
     )

@@ -151,7 +151,7 @@ async def until(source: LiveSource, seen: Callable[[list[Fact]], bool]) -> list[
     facts: list[Fact] = []
     async with asyncio.timeout(60):
         while not seen(facts):
-            await source.wait(10)
+            await source.wait_for_facts(10)
             facts += source.drain()
     return facts
 
@@ -247,7 +247,7 @@ async def test_failure_and_recovery_of_new_connections_are_reported(
     monkeypatch.setattr(live, "PROBE_RETRY_S", 0.01)
     async with windows(N1, N2) as (one, two):
         one.known = [(N2, Address("127.0.0.1:1"))]
-        source = LiveSource([one.address], tries=True)
+        source = LiveSource([one.address], probe_http=True)
         source.start()
         try:
             facts = await until(source, from_node(OBSERVER, WindowTried))
@@ -267,8 +267,8 @@ def test_loopback_address_of_a_remote_node_is_not_probed() -> None:
     assert live.has_usable_http_address(told("10.0.0.1:1", "10.0.0.1:2"))
     assert not live.has_usable_http_address(told("10.0.0.1:1", "127.0.0.1:2"))
     assert not live.has_usable_http_address(told("10.0.0.1:1", ""))
-    assert live.is_forwarded("127.0.0.1:9000", "127.0.0.1:7400"), "by ssh -L, say"
-    assert not live.is_forwarded("n1.example:7400", "10.0.0.1:7400")
+    assert live.is_port_forwarded("127.0.0.1:9000", "127.0.0.1:7400"), "by ssh -L, say"
+    assert not live.is_port_forwarded("n1.example:7400", "10.0.0.1:7400")
 
 
 async def test_unreachable_address_does_not_raise() -> None:
@@ -280,8 +280,8 @@ async def test_unreachable_address_does_not_raise() -> None:
 async def test_address_observed_by_the_lab_is_followed() -> None:
     async with windows(N1) as (window,), following() as source:
         seen = ProcessObserved(N1, "running", 5, window.address)
-        source.notice(Fact(LAB, 1, 1, 1, 1, seen))
-        source.notice(Fact(LAB, 1, 2, 2, 2, FaultInjected("kill", N2)))
+        source.learn_address_from(Fact(LAB, 1, 1, 1, 1, seen))
+        source.learn_address_from(Fact(LAB, 1, 2, 2, 2, FaultInjected("kill", N2)))
         await until(source, from_node(N1, SnapshotTaken))
 
 

@@ -33,8 +33,13 @@ from tui.engines.poll import Poll
 from tui.sources.observed_facts import NAMES_MAX, RINGS_MAX
 from tui.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
 from tui.status.state.observed import list_named_processes, place_key, ring_availability
-from tui.view.pack import pack, unpack_facts
-from tui.view.ring_ranges import below, build_layout, differing_fraction, ownership_fractions
+from tui.view.pack import pack_facts, unpack_facts
+from tui.view.ring_ranges import (
+    build_layout,
+    degraded_count_and_share,
+    fraction_with_different_owners,
+    ownership_fractions,
+)
 
 
 @pytest.fixture
@@ -57,15 +62,17 @@ def test_facts_survive_a_recording(cluster: ObservedCluster) -> None:
     cluster.down = {D}
     cluster.poll(3)
     facts = cluster.facts
-    assert unpack_facts(pack(facts, [fact.at for fact in facts])).facts == facts
+    assert unpack_facts(pack_facts(facts, [fact.at for fact in facts])).facts == facts
 
 
 def test_shares_and_quorums_are_exact_for_unequal_ranges() -> None:
     template = replace(TEMPLATE, lowest=-50, highest=49)
     layout = build_layout(template, {-40: [A], -39: [B], 30: [C]}, members=[D])
     assert ownership_fractions(layout) == {A: 0.3, B: 0.01, C: 0.69, D: 0.0}
-    assert below(layout, {B}, 1) == (1, 0.01)
-    assert differing_fraction(layout, build_layout(template, {-39: [A], 30: [C]})) == 0.01
+    assert degraded_count_and_share(layout, {B}, 1) == (1, 0.01)
+    assert (
+        fraction_with_different_owners(layout, build_layout(template, {-39: [A], 30: [C]})) == 0.01
+    )
 
 
 def test_key_lookup_uses_the_hash_function_of_the_ring() -> None:

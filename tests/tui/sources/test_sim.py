@@ -88,7 +88,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
         assert back.simulated is not None
         assert back.simulated.rewind_progress == 0, "nothing is played again yet"
         shown_by = {key.action for key in KEYS if is_available(key, back)}
-        assert not shown_by & {key.action for key in KEYS if key.fault or key.present}
+        assert not shown_by & {key.action for key in KEYS if key.injects_fault or key.present}
         for action in (key.action for key in KEYS if key.present):
             assert source.press(action, source.now) == STILL_REWINDING
         assert source.paused, "and it stands still when it is there"

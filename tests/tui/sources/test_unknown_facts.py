@@ -24,7 +24,7 @@ from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at
 from tui.fold.fold import fold
 from tui.screens.events.screen import paint
-from tui.view.pack import pack, unpack_facts
+from tui.view.pack import pack_facts, unpack_facts
 
 N1 = NodeId("n1")
 
@@ -102,7 +102,7 @@ def test_unknown_kind_keeps_its_position_in_a_recording() -> None:
         share: int
 
     strange = fact(cast("Payload", MoonPhase(4)))
-    span = unpack_facts(pack([strange, fact(NodeStopped("y"))], [QUIET, QUIET]))
+    span = unpack_facts(pack_facts([strange, fact(NodeStopped("y"))], [QUIET, QUIET]))
     assert [each.payload for each in span.facts] == [KindUnknown("moon.phase"), NodeStopped("y")]
     assert span.unsupported == 1
 

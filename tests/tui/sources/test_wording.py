@@ -10,8 +10,8 @@ from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
-from tui.cli.text.status_report import status
-from tui.dashboard.options import DashboardOptions, startup_progress
+from tui.cli.text.status_report import build_status
+from tui.dashboard.options import DashboardOptions, startup_progress_text
 from tui.engines.serf.adapter import SerfAdapter
 from tui.sources.simulated import SimSource
 from tui.status.health.verdict import verdict
@@ -116,7 +116,7 @@ def test_texts_for_a_split():
     assert agreed(parting.live(WHOLE))[1] == "3 of 3 views agree"
     scene = parting.live(PARTED)
     assert agreed(scene)[1] == "split, 3 sides: 1 | 1 | 1"
-    (reason,) = status(scene.view, scene.now).reasons
+    (reason,) = build_status(scene.view, scene.now).reasons
     assert (
         reason.text == "the sides a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cannot reach each other"
     )
@@ -159,14 +159,14 @@ def test_master_that_returns_is_not_described_as_joining():
 
 def test_different_slot_table():
     story = failover.other_table()
-    text = status(story.view, story.at).verdict
+    text = build_status(story.view, story.at).verdict
     assert text.endswith(" s1 has a different slot table.")
     assert "rings" not in text
 
 
 def test_dashboard_while_no_node_responds():
     options = DashboardOptions(waiting_message="waiting", connection_error=lambda: "no response")
-    assert startup_progress(options, ClusterView()) == "no response; retrying…"
+    assert startup_progress_text(options, ClusterView()) == "no response; retrying…"
 
 
 async def test_notices_when_a_simulation_is_paused_and_resumed():

@@ -27,7 +27,7 @@ def shown_text(line: StatusLine, code: str) -> str:
     code.
     """
     (span,) = (span for span in line.spans if span.finding.code == code)
-    return line.whole[span.start : span.end]
+    return line.full_text[span.start : span.end]
 
 
 def figures(text: str) -> list[str]:

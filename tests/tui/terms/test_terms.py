@@ -9,12 +9,12 @@ import pytest
 import masterless
 from tests.tui.picture import assert_known_roles
 from tests.tui.story import DEAD, view_at
-from tui.cli.commands.guide import pages
+from tui.cli.commands.guide import page_files_with_aliases
 from tui.draw.frame import Frame
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.sheets.term_sheet import paint_glossary_popup
-from tui.terms import TERM_NAMES, TERMS, look_up, suggest
+from tui.terms import TERM_NAMES, TERMS, look_up, suggest_similar_terms
 
 
 def sheet(word: str, width: int = 80, height: int = 24) -> str:
@@ -26,7 +26,7 @@ def sheet(word: str, width: int = 80, height: int = 24) -> str:
 
 @pytest.mark.wording
 def test_every_spelling_finds_its_own_term_and_every_reference_exists() -> None:
-    manual = pages()
+    manual = page_files_with_aliases()
     for term in TERMS:
         assert all(look_up(spelling) is term for spelling in (term.name, *term.aliases)), term.name
         assert set(term.related) <= set(TERM_NAMES), term.name
@@ -57,9 +57,9 @@ def test_case_separators_plurals_and_aliases_are_accepted(word: str, name: str) 
 @pytest.mark.wording
 def test_a_misspelling_gets_suggestions() -> None:
     assert [look_up(word) for word in ("qourum", "", "s", "\x1b[")] == [None] * 4
-    assert suggest("qourum")[0] == "quorum"
-    assert "split brain" in suggest("brain")
-    assert suggest("zzzz") == []
+    assert suggest_similar_terms("qourum")[0] == "quorum"
+    assert "split brain" in suggest_similar_terms("brain")
+    assert suggest_similar_terms("zzzz") == []
     assert "Did you mean gossip?" in sheet("gosip")
 
 

@@ -16,11 +16,11 @@ from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tui.footer import footer_actions
-from tui.keys import BY_ACTION, start_target, undo_order
+from tui.keys import BY_ACTION, node_to_restart, undo_fault_action
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.claims import NO_WRITE_LOST, measure_claims
-from tui.screens.panels.cluster_picture import summarise
+from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
+from tui.screens.panels.cluster_picture import summarise_cluster
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.members_table import hint_count, summarize_members
 from tui.screens.panels.ring_state import ring_state
@@ -28,7 +28,7 @@ from tui.screens.panels.stages import (
     displayed_incident,
     incident_stages,
     recent_incident,
-    stage_count_texts,
+    stage_amount_and_verb,
 )
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
@@ -64,7 +64,7 @@ def node_states(run: Run, scene: Scene) -> Faults:
 
 
 def ring_health(run: Run, scene: Scene) -> Faults:
-    state, summary, now = ring_state(scene), summarise(scene), run.truths[-1].running
+    state, summary, now = ring_state(scene), summarise_cluster(scene), run.truths[-1].running
     if not state.has_ring:
         return
     owners = {name for node in now.values() for name in node.ring.members}
@@ -90,14 +90,14 @@ def _settled_sides(run: Run, span_us: int) -> list[frozenset[NodeId]]:
 
 
 def replica_counts(run: Run, scene: Scene) -> Faults:
-    table, shares = summarize_members(scene, 9).replicas, dict(summarise(scene).shares)
+    table, shares = summarize_members(scene, 9).replicas, dict(summarise_cluster(scene).shares)
     if not ring_state(scene).has_ring:
         return
     sides = _settled_sides(run, DETECTION_US)
     for name in (
         name for side in sides for name in side if len(sides) == len(run.truths[-1].sides)
     ):
-        owned = run.truths[-1].running[name].ring.load().get(name, 0)
+        owned = run.truths[-1].running[name].ring.replica_counts().get(name, 0)
         if table.get(name, 0) != owned:
             yield f"{name} owns {owned} replicas, but Membership says {table.get(name, 0)}"
     for name, share in shares.items():
@@ -146,7 +146,7 @@ def stages(run: Run, scene: Scene) -> Faults:
     rebuilt, now = shown.get("rebuilt"), run.truths[-1]
     if rebuilt is None or rebuilt.skipped:
         return
-    amount, noun = [*stage_count_texts(rebuilt)[0].split(), "", ""][:2]
+    amount, noun = [*stage_amount_and_verb(rebuilt)[0].split(), "", ""][:2]
     if noun == "partitions" and int(amount.replace(",", "")) > config.ring.partitions:
         yield f"{amount} partitions are copied on a ring of {config.ring.partitions}"
     lost = sum(run.load_before(incident.began).get(name, 0) for name in incident.subjects)
@@ -164,13 +164,13 @@ def stranded_data(run: Run, scene: Scene) -> Faults:
     if run.world.config.architecture.kind != "masterless" or not run.truths[-1].running:
         return
     stranded, health = run.stranded_partitions(), assess_health(scene.view, scene.now)
-    if health.alarm("owners-removed") and not run.lasting_down():
+    if health.find_alarm("owners-removed") and not run.lasting_down():
         yield "all nodes run, but the verdict says that data is on a removed node"
     if not stranded:
         return
     if not any(alarm.code == "too-few-owners" for alarm in health.alarms):
         yield f"the verdict omits that {len(stranded)} partitions have no replica"
-    if any(summarise(scene).arcs[partition].role != "bad" for partition in stranded):
+    if any(summarise_cluster(scene).arcs[partition].role != "bad" for partition in stranded):
         yield "a partition without a replica isn't red"
     if any("are rebuilt on" in each.what for each in upcoming_events(scene)):
         yield "a rebuild is promised for partitions without a replica"
@@ -224,7 +224,7 @@ def no_write_lost(run: Run, scene: Scene) -> Faults:
     """If the dashboard reports that no write was lost, verify that every acknowledged write is on a
     simulated disk. The check runs just after the clients have read back their writes.
     """
-    claim = next((claim for claim in measure_claims(scene) if claim.text == NO_WRITE_LOST), None)
+    claim = next((claim for claim in check_guarantees(scene) if claim.text == NO_WRITE_LOST), None)
     if claim is None or claim.mark != "yes" or scene.now - scene.view.audited_at > SECOND // 2:
         return
     for index, entry in enumerate(run.simulation.players._ledger):
@@ -261,7 +261,8 @@ def footer_keys(run: Run, scene: Scene) -> Faults:
     offers = [
         offer
         for offer in footer_actions(scene, "home")
-        if BY_ACTION[offer.actions[0]].fault and (scene.selected or offer.actions[0] == "undo")
+        if BY_ACTION[offer.actions[0]].injects_fault
+        and (scene.selected or offer.actions[0] == "undo")
     ]
     takes_faults = run.elapsed_s * SECOND <= run.simulation.setup.duration_us
     if offers and takes_faults and run.rng.random() < KEY_PRESS_CHANCE:
@@ -276,11 +277,11 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
     verb, _, named = label.partition(" ")
     if verb in ("add", "undo"):  # These labels name no node and no fault.
         return
-    node = start_target(scene.view, scene.selected) if action == "start" else scene.selected
-    order = undo_order(scene) if action == "undo" else ORDERS[action]
+    node = node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
+    order = undo_fault_action(scene) if action == "undo" else ORDERS[action]
     before, cuts_before = run.truth().running.keys(), cuts()
     try:
-        run.simulation.act(ManualFault(order, "" if action == "undo" else node or ""))
+        run.simulation.apply_action(ManualFault(order, "" if action == "undo" else node or ""))
     except FaultRefusedError as error:
         yield f"the footer offers {label!r}, which is refused: {error}"
         return
@@ -315,5 +316,5 @@ def false_statements(
             for text in check(run, scene) if press_keys or check is not footer_keys else ():
                 found.setdefault(re.sub(r"\d+", "", text)[:30], f"at {run.elapsed_s} s: {text}")
         if script and run.elapsed_s in script:
-            run.simulation.act(script[run.elapsed_s])
+            run.simulation.apply_action(script[run.elapsed_s])
     return list(found.values())

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple, get_args
 
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.facts import MessageReceived, MessageSent
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.options import LOSSY_SCHEDULES, NAMES, REPORTED_FAILURE_NODES
 from cluster.sim.simulator import START
 from cluster.store.ring import Ring
@@ -62,8 +62,8 @@ def setup_of(seed: int) -> Setup:
 
 
 class Run:
-    def __init__(self, setup: Setup, episodes: tuple[Episode, ...] = ()) -> None:
-        self.simulation = WatchedWorld(setup)
+    def __init__(self, setup: Setup, episodes: tuple[TimedFault, ...] = ()) -> None:
+        self.simulation = InteractiveSim(setup)
         self.world = self.simulation.world
         self.rng = Random(setup.seed)
         self.view = ClusterView()
@@ -150,7 +150,7 @@ class Run:
     def load_before(self, at: int) -> dict[NodeId, int]:
         """Return the number of replicas that each running node had just before this time."""
         running = next((t.running for t in reversed(self.truths) if t.at < at), {})
-        return {name: node.ring.load().get(name, 0) for name, node in running.items()}
+        return {name: node.ring.replica_counts().get(name, 0) for name, node in running.items()}
 
     def is_calm(self, span_us: int) -> bool:
         """Return whether the same nodes have run without any fault for the last `span_us`

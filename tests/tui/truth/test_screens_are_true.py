@@ -11,23 +11,23 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import ManualFault, Setup
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from tests.tui.truth.checks import false_statements, node_states, press
 from tests.tui.truth.run import FAULTS_US, Run, setup_of
 from tui.fold.fold import fold
 from tui.footer import footer_actions
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture import summarise
+from tui.screens.panels.cluster_picture import summarise_cluster
 from tui.screens.panels.stages import incident_stages
-from tui.status.details.node_detail import node_sentence
+from tui.status.details.node_detail import summarize_node
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.status.health.situation import FRESH_US
 
 
-def run_of(architecture: ArchitectureName, nodes: int, episode: Episode) -> Run:
+def run_of(architecture: ArchitectureName, nodes: int, episode: TimedFault) -> Run:
     setup = replace(setup_of(0), architecture=architecture, nodes=nodes)
     return Run(replace(setup, duration_us=FAULTS_US + 3 * SECOND), (episode,))
 
@@ -41,16 +41,18 @@ def test_frames_of_a_random_run_are_true(seed: int) -> None:
 @pytest.mark.parametrize(
     ("architecture", "nodes", "episode"),
     [
-        pytest.param("masterless", 5, Episode(1, "partition", 0, 0, "n1", ("n2",)), id="split"),
-        pytest.param("masterless", 4, Episode(1, "partition", 0, 0, "n1", ("n2",)), id="halves"),
-        pytest.param("masterless", 5, Episode(1, "isolate", 0, 0, "n4"), id="isolated"),
-        pytest.param("masterless", 3, Episode(1, "kill", 0, 0, "n3"), id="no-spare"),
-        pytest.param("failover", 5, Episode(1, "partition", 0, 0, "n1", ("n2",)), id="two-masters"),
-        pytest.param("single", 3, Episode(1, "kill", 0, 0, "n1"), id="only-master"),
+        pytest.param("masterless", 5, TimedFault(1, "partition", 0, 0, "n1", ("n2",)), id="split"),
+        pytest.param("masterless", 4, TimedFault(1, "partition", 0, 0, "n1", ("n2",)), id="halves"),
+        pytest.param("masterless", 5, TimedFault(1, "isolate", 0, 0, "n4"), id="isolated"),
+        pytest.param("masterless", 3, TimedFault(1, "kill", 0, 0, "n3"), id="no-spare"),
+        pytest.param(
+            "failover", 5, TimedFault(1, "partition", 0, 0, "n1", ("n2",)), id="two-masters"
+        ),
+        pytest.param("single", 3, TimedFault(1, "kill", 0, 0, "n1"), id="only-master"),
     ],
 )
 def test_frames_of_a_long_fault_are_true(
-    architecture: ArchitectureName, nodes: int, episode: Episode
+    architecture: ArchitectureName, nodes: int, episode: TimedFault
 ) -> None:
     assert not false_statements(run_of(architecture, nodes, episode), press_keys=False)
 
@@ -72,16 +74,16 @@ def test_frames_of_combined_faults_are_true(
     run = Run(Setup(1, 5, "calm", seconds * SECOND, 0, answers_per_s=2, replicas=replicas))
     words = {at: command.partition(" ") for at, command in commands.items()}
     script = {
-        at: ManualFault(cast("FaultOrder", verb), rest) for at, (verb, _, rest) in words.items()
+        at: ManualFault(cast("FaultCommand", verb), rest) for at, (verb, _, rest) in words.items()
     }
     assert not false_statements(run, press_keys=False, script=script)
 
 
 def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
-    run = run_of("masterless", 3, Episode(1, "cut", SECOND, 0, "n1", ("n2",)))
+    run = run_of("masterless", 3, TimedFault(1, "cut", SECOND, 0, "n1", ("n2",)))
     scenes = run.scenes()
     next(scenes)
-    run.simulation.act(ManualFault("pause", "n3"))
+    run.simulation.apply_action(ManualFault("pause", "n3"))
     scene = next(scene for scene in scenes if run.elapsed_s > 1)
     (label,) = (a.labels[0] for a in footer_actions(scene, "home") if a.actions == ("undo",))
     assert label == "heal"
@@ -107,13 +109,15 @@ def test_start_and_join_are_not_told_as_failures() -> None:
             run.view = fold(run.view, run.simulation.take_facts())
             scene = Scene(run.view, run.world.now)
             states.add(state := cluster_state(scene.view, scene.now))
-            assert state != "STARTING" or summarise(scene).status_role != "bad"
-            assert "replicas-reduced" not in {f.code for f in findings(scene.view, scene.now)}
+            assert state != "STARTING" or summarise_cluster(scene).status_role != "bad"
+            assert "replicas-reduced" not in {
+                f.code for f in health_findings(scene.view, scene.now)
+            }
         return states
 
     assert states_during(1_500 * MS) == {"STARTING", "HEALTHY"}
     run.world.run(run.world.now + FRESH_US)
-    run.simulation.act(ManualFault("add"))
+    run.simulation.apply_action(ManualFault("add"))
     assert states_during(SECOND) == {"DEGRADED", "HEALTHY"}
 
 
@@ -122,9 +126,9 @@ def test_node_added_during_a_split_joins_one_side() -> None:
     run = Run(Setup(1, 5, duration_us=9 * SECOND, rooms=0, answers_per_s=0))
     for scene in takewhile(lambda _: run.elapsed_s < 9, run.scenes()):
         if run.elapsed_s == 0.5:
-            run.simulation.act(ManualFault("partition", "n1,n2"))
+            run.simulation.apply_action(ManualFault("partition", "n1,n2"))
         elif run.elapsed_s == 5:
-            run.simulation.act(ManualFault("add"))
+            run.simulation.apply_action(ManualFault("add"))
         elif run.elapsed_s > 5:
             (split,) = scene.view.incidents
             assert not split.stage("back").began
@@ -139,7 +143,7 @@ def test_killed_master_of_one_side_needs_a_failover() -> None:
     scenes = run.scenes()
     for fault, until_s in (ManualFault("partition", "n1,n2"), 7), (ManualFault("kill", "n1"), 9):
         next(scenes)
-        run.simulation.act(fault)
+        run.simulation.apply_action(fault)
         scene = next(scene for scene in scenes if run.elapsed_s >= until_s)
     stages = incident_stages(scene, scene.view.incidents[-1])
     assert [stage.witness for stage in stages if stage.name == "promoted"] == ["n2"]
@@ -151,4 +155,4 @@ def test_steady_light_load_is_never_called_unusual() -> None:
     for scene in Run(Setup(1, 5, "calm", 25 * SECOND, 0, answers_per_s=5)).scenes():
         # Skip the frames after the check for lost writes, because its reads increase the load.
         for name in () if scene.view.audited_at else scene.view.nodes:
-            assert "usual load" not in node_sentence(scene.view, name, scene.now).text
+            assert "usual load" not in summarize_node(scene.view, name, scene.now).text

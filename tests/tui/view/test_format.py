@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tui.view.format import abbreviate_names, age, duration, elapsed, latency, short_number, size
+from tui.view.format import (
+    abbreviate_names,
+    age,
+    duration,
+    format_bytes,
+    format_stopwatch,
+    latency,
+    short_number,
+)
 
 
 @pytest.mark.wording
@@ -21,7 +29,7 @@ def test_duration_is_short_and_never_rounds_to_zero() -> None:
         30 * 86_400_000_000: "30 days",
     }
     assert {us: duration(us) for us in texts} == texts
-    assert duration(200_000_000, minutes=False) == "200 s"
+    assert duration(200_000_000, use_minutes=False) == "200 s"
 
 
 @pytest.mark.wording
@@ -49,14 +57,14 @@ def test_short_number_fits_its_column() -> None:
 
 
 def test_sizes_and_elapsed_times_are_formatted() -> None:
-    assert [size(n) for n in (0, 412, 4_100, 12_345, 1_234_567)] == [
+    assert [format_bytes(n) for n in (0, 412, 4_100, 12_345, 1_234_567)] == [
         "0 B",
         "412 B",
         "4.1 kB",
         "12 kB",
         "1.2 MB",
     ]
-    assert [elapsed(s) for s in (42, 187, 3_753)] == ["0:42", "3:07", "1:02:33"]
+    assert [format_stopwatch(s) for s in (42, 187, 3_753)] == ["0:42", "3:07", "1:02:33"]
 
 
 def test_names_are_shortened_to_their_distinct_part() -> None:

@@ -11,9 +11,9 @@ from tests.tui.story import DEAD, SECOND
 from tui.draw.themes import CALM_US
 from tui.screens.metrics.plot_pane import plot_area_width
 from tui.screens.metrics.screen import WIDE
-from tui.status.details.metrics import LATE_US, PLOT_STAGGER_US, SPAN_US, axis_end
+from tui.status.details.metrics import LATE_US, PLOT_STAGGER_US, SPAN_US, axis_end_us
 from tui.view.model import SAMPLES_US
-from tui.view.series import CACHE_LIFETIME_US, in_slots
+from tui.view.series import CACHE_LIFETIME_US, aggregate_by_time_slot
 
 WIDTH = 1_000
 
@@ -53,7 +53,7 @@ def test_cached_row_equals_uncached_row() -> None:
                 branches.append(history.copy())
             end = (at - random.choice((0, 300, 2_000))) // WIDTH * WIDTH
             for count in (1, 5, 10):
-                row = in_slots(
+                row = aggregate_by_time_slot(
                     history,
                     (end, count, WIDTH),
                     "values",
@@ -70,12 +70,12 @@ def test_unchanged_row_is_reused_without_recomputation() -> None:
         made.append(id(slot))
         return len(made)
 
-    first = in_slots(history, (15_000, 10, WIDTH), "counted", make)
+    first = aggregate_by_time_slot(history, (15_000, 10, WIDTH), "counted", make)
     assert len(made) == 10
     # These samples are later than the last time slot of the chart.
     history += [Reading(at, at) for at in range(20_000, 21_000, 250)]
-    assert in_slots(history[5:], (15_000, 10, WIDTH), "counted", make) is first
-    next_one = in_slots(history[5:], (16_000, 10, WIDTH), "counted", make)
+    assert aggregate_by_time_slot(history[5:], (15_000, 10, WIDTH), "counted", make) is first
+    next_one = aggregate_by_time_slot(history[5:], (16_000, 10, WIDTH), "counted", make)
     assert len(made) == 11
     assert next_one[:-1] == first[1:]
 
@@ -83,10 +83,10 @@ def test_unchanged_row_is_reused_without_recomputation() -> None:
 def test_adjacent_plots_advance_in_different_frames() -> None:
     across = plot_area_width(WIDE // 2)
     frames = range(DEAD, DEAD + 10 * SECOND, CALM_US)
-    before = [axis_end(DEAD, across, place) for place in range(3)]
+    before = [axis_end_us(DEAD, across, place) for place in range(3)]
     moved: list[int] = []
     for now in frames:
-        after = [axis_end(now, across, place) for place in range(3)]
+        after = [axis_end_us(now, across, place) for place in range(3)]
         moved.append(sum(a != b for a, b in zip(after, before, strict=True)))
         before = after
     assert max(moved) == 1
@@ -108,8 +108,8 @@ def test_samples_of_a_hidden_chart_are_released() -> None:
 
     sample = Sample()
     reference = weakref.ref(sample)
-    in_slots([sample], (WIDTH, 1, WIDTH), "count", len)
+    aggregate_by_time_slot([sample], (WIDTH, 1, WIDTH), "count", len)
     del sample
     assert reference() is not None
-    in_slots([Reading(1, 1)], (3 * CACHE_LIFETIME_US, 1, WIDTH), "count", len)
+    aggregate_by_time_slot([Reading(1, 1)], (3 * CACHE_LIFETIME_US, 1, WIDTH), "count", len)
     assert reference() is None

@@ -101,7 +101,7 @@ async def test_printed_ipv6_address_serves_the_page() -> None:
     shown = DashboardPage("::1", 0, "demo")
     await shown.start()
     try:
-        async with ClientSession() as session, session.get(shown.address) as answer:
+        async with ClientSession() as session, session.get(shown.read_only_url) as answer:
             assert answer.status == 200
     finally:
         await shown.stop()

@@ -13,20 +13,21 @@ import shutil
 import sys
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from cluster.errors import ExitStatus
 from cluster.experiments import PAIR_NAMES
-from tui.cli.argument_types import writable_file
+from tui.cli.argument_types import parse_output_file
 from tui.cli.commands.sim import parse_worker_count
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.interrupts import interrupt_on_termination
 from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES, add_duration_option
-from tui.cli.output import show, warn
+from tui.cli.output import print_result, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.cli.progress import ProgressBar
 
 if TYPE_CHECKING:
     from cluster.config import ArchitectureName
     from cluster.experiments.compare.results import Comparison, ScheduleName
-    from cluster.experiments.pairs.model import PairRecord
+    from cluster.experiments.pairs.model import ExperimentRecord
 
 
 SCHEDULES: Final = ("kill-one", "kill-master", "pause-master", "split-2-3", "grow-5-to-6", "churn")
@@ -47,9 +48,11 @@ majority or masterless architecture loses an acknowledged write or violates anot
 _SEED_HELP: Final = f"Random seed of the simulation (default: {SEED})"
 
 
-def add(commands: Commands) -> None:
+def add_compare_command(commands: Commands) -> None:
     command = commands.add(
-        "compare", compare, "Compare five cluster architectures under the same faults and workload"
+        "compare",
+        compare_command,
+        "Compare five cluster architectures under the same faults and workload",
     )
     command.epilog = COMPARE_EPILOG
     add = command.add_argument
@@ -107,7 +110,7 @@ def _parse_export_path(text: str) -> str:
         raise argparse.ArgumentTypeError(
             f"unsupported file type {text!r}: the file name must end in .svg or .html"
         )
-    return writable_file(text)
+    return parse_output_file(text)
 
 
 def _check_theme_option(args: argparse.Namespace) -> None:
@@ -115,15 +118,15 @@ def _check_theme_option(args: argparse.Namespace) -> None:
         raise CommandError("--theme requires --export FILE", EXIT_USAGE)
 
 
-def compare(args: argparse.Namespace) -> int:
+def compare_command(args: argparse.Namespace) -> ExitStatus:
     _check_theme_option(args)
     schedules: tuple[ScheduleName, ...] = (args.faults,) if args.faults else SCHEDULES
     names: list[ArchitectureName] = [a for a in ARCHITECTURES if a in args.architecture]
-    request = _ComparisonRequest(schedules, names, args.seed, _duration_us(args))
+    request = _ComparisonRequest(schedules, names, args.seed, _parse_duration_us(args))
     output = _ComparisonOutput(ProgressBar("s" if args.real else "worlds"), json=args.json)
     try:
         if args.real:
-            run_async(_run_on_processes(request, output))
+            run_async(_run_on_real_nodes(request, output))
         else:
             _run_simulated(request, output, args.jobs)
     finally:
@@ -132,7 +135,7 @@ def compare(args: argparse.Namespace) -> int:
         from tui.cli.commands.picture_export import export_comparisons
 
         export_comparisons(output.comparisons, args)
-    return output.end()
+    return output.print_summary()
 
 
 class _ComparisonRequest(NamedTuple):
@@ -149,13 +152,13 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
     schedules, names, seed, lasting_us = request
     try:
         for comparison in compare_all(schedules, seed, names, output.bar.show, lasting_us, jobs):
-            output.add(comparison)
+            output.print_comparison(comparison)
     except WorkerDiedError as error:
         message = "a simulation worker crashed; see its error above"
         raise CommandError(message, EXIT_FAILURE) from error
 
 
-async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
+async def _run_on_real_nodes(request: _ComparisonRequest, output: _ComparisonOutput) -> ExitStatus:
     from contextlib import aclosing
 
     from cluster.experiments.compare.real import compare_on_real_processes
@@ -167,7 +170,7 @@ async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutp
     with exit_on_error(EXIT_FAILURE, LabError):
         async with aclosing(rows):
             async for comparison in rows:
-                output.add(comparison)
+                output.print_comparison(comparison)
     return EXIT_OK
 
 
@@ -179,30 +182,39 @@ class _ComparisonOutput:
         self._json = json
         self.comparisons: list[Comparison] = []
 
-    def add(self, comparison: Comparison) -> None:
+    def print_comparison(self, comparison: Comparison) -> None:
         from tui.cli.text.compare import comparison_text
 
         self.bar.clear()
         if not self._json:
-            show([*([""] if self.comparisons else []), *comparison_text(comparison, self._width())])
+            print_result(
+                [
+                    *([""] if self.comparisons else []),
+                    *comparison_text(comparison, self._output_width()),
+                ]
+            )
         self.comparisons.append(comparison)
 
-    def _width(self) -> int:
+    def _output_width(self) -> int:
         columns = shutil.get_terminal_size((DEFAULT_WIDTH, 36)).columns
         return columns if sys.stdout.isatty() else DEFAULT_WIDTH
 
-    def end(self) -> int:
+    def print_summary(self) -> ExitStatus:
         """Print the legend or the JSON document, report any violations and return the exit status."""
-        from tui.cli.text.compare import comparisons_json, legend
+        from tui.cli.text.compare import comparisons_json, format_legend
 
         report = comparisons_json(self.comparisons)
-        show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
+        print_result(
+            json.dumps(report, indent=2)
+            if self._json
+            else "\n" + format_legend(self._output_width())
+        )
         for message in report["broken"]:
             warn(f"guarantee violated: {message}")
         return EXIT_OK if report["fine"] else EXIT_FAILURE
 
 
-def _duration_us(args: argparse.Namespace) -> int:
+def _parse_duration_us(args: argparse.Namespace) -> int:
     """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
     fault schedule's default duration.
     """
@@ -223,7 +235,7 @@ The exit status is 1 if the measurements do not confirm an expected result.
 
 def add_pair_command(commands: Commands) -> None:
     command = commands.add(
-        "pair", pair, "Run an experiment that compares a design mistake with its fix"
+        "pair", pair_command, "Run an experiment that compares a design mistake with its fix"
     )
     command.epilog = PAIR_EPILOG
     names = ", ".join(PAIR_NAMES)
@@ -245,12 +257,12 @@ def parse_seed(text: str) -> int:
     return int(text)
 
 
-def pair(args: argparse.Namespace) -> int:
+def pair_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.experiments.pairs.model import PAIRS, run_experiment
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
     from tui.cli.commands.sim_check import TrialOutput
-    from tui.cli.text.compare import experiments_json, format_experiment, pair_list_text
+    from tui.cli.text.compare import experiments_json, format_experiment, format_experiment_list
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:
@@ -258,14 +270,16 @@ def pair(args: argparse.Namespace) -> int:
     if args.name is None:
         rows = list(PAIRS.values())
         entries = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
-        return show(json.dumps({"pairs": entries}, indent=2) if args.json else pair_list_text(rows))
+        return print_result(
+            json.dumps({"pairs": entries}, indent=2) if args.json else format_experiment_list(rows)
+        )
     reduce_gc_frequency()
     output = TrialOutput(json=args.json, prog=args.prog)
-    records: list[PairRecord] = []
+    records: list[ExperimentRecord] = []
     for name in PAIR_NAMES if args.name == ALL_PAIRS else (args.name,):
         try:
             record = run_experiment(
-                name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}")
+                name, args.seed, lambda line, n=name: output.print_progress(f"{n}: {line}")
             )
         except NotReachedError as error:
             message = f"experiment {name} failed to run with seed {args.seed}: {error}"

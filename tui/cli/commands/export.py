@@ -8,7 +8,9 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import parse_seconds, writable_file
+from cluster.config import TimeUs
+from cluster.errors import ExitStatus
+from tui.cli.argument_types import parse_output_file, parse_seconds
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
@@ -31,7 +33,7 @@ def add_export_options(parser: Parser) -> None:
     add = parser.add_argument_group("export options").add_argument
     add(
         "--export",
-        type=writable_file,
+        type=parse_output_file,
         metavar="FILE",
         help="Export a screenshot (.svg), a web page with every screen (.html) or an asciinema recording (.cast) instead of opening the dashboard",
     )
@@ -99,7 +101,7 @@ def parse_screen_size(text: str) -> tuple[int, int]:
     raise argparse.ArgumentTypeError(f"invalid size {text!r}: must be between 80x24 and 400x200")
 
 
-def export_recording(recording: Recording, args: argparse.Namespace) -> int:
+def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStatus:
     from time import localtime
 
     from cluster.values.members import NodeId
@@ -113,7 +115,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
         partial_export_notes,
     )
     from tui.recording.timeline import is_drawable
-    from tui.view.format import size
+    from tui.view.format import format_bytes
 
     file = Path(args.export)
     if file.suffix.lower() not in EXPORT_EXTENSIONS:
@@ -125,7 +127,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     duration_s = args.lasting
     if duration_s is None and args.at is None and file.suffix.lower() == ".html":
         duration_s = HTML_DURATION_S
-    at = _export_time(recording, args.at, zone_us, animated=duration_s is not None)
+    at = _export_start_time(recording, args.at, zone_us, animated=duration_s is not None)
     view = recording.view_at(at)
     if not is_drawable(view):
         first = 1 + (_first_frame_time(recording) - recording.begin_us) // 100_000
@@ -160,7 +162,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     exported_s = (count_export_frames(recording, options) - 1) * PERIOD_US / 1e6
     duration_text = f", {exported_s:g} s" if duration_s else ""
     shown = "web page" if file.suffix.lower() == ".html" else screen
-    say(f"{file}: {shown}{duration_text}, {size(file.stat().st_size)}")
+    say(f"{file}: {shown}{duration_text}, {format_bytes(file.stat().st_size)}")
     if notes := partial_export_notes(recording, options):
         say(notes[0])
     if problem := recording.error or TRUNCATED_MESSAGE * (
@@ -177,9 +179,9 @@ it.
 """
 
 
-def _export_time(
-    recording: Recording, at_option: str | None, zone_us: int, *, animated: bool
-) -> int:
+def _export_start_time(
+    recording: Recording, at_option: str | None, utc_offset_us: int, *, animated: bool
+) -> TimeUs:
     """Convert the `--at` option to a timestamp in the recording. Without the option, use the first
     marked event. If no event is marked, use the first frame.
     """
@@ -193,7 +195,7 @@ def _export_time(
         return max(first, mark - LEAD_US) if animated else mark
     with exit_on_error(EXIT_USAGE, InvalidCommandError, argparse.ArgumentTypeError):
         at = (
-            latest_time_of_day_us(parse_second_of_day(at_option), recording.end_us, zone_us)
+            latest_time_of_day_us(parse_second_of_day(at_option), recording.end_us, utc_offset_us)
             if ":" in at_option
             else recording.begin_us + round(_parse_offset_s(at_option) * 1e6)
         )
@@ -210,6 +212,6 @@ def _parse_offset_s(text: str) -> float:
     return 0.0 if re.fullmatch(r"0+(\.0*)?s?", text) else parse_seconds(text)
 
 
-def _first_frame_time(recording: Recording) -> int:
+def _first_frame_time(recording: Recording) -> TimeUs:
     opening = recording.first_drawable_seq()
-    return recording.fact(opening)[1] if opening else recording.begin_us
+    return recording.fact_and_time(opening)[1] if opening else recording.begin_us

@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
+from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
-from tui.cli.http_requests import FailoverAddresses, request_sender, send_command, send_request
-from tui.cli.options import add_address
-from tui.cli.output import print_streaming_line, say, show, warn
+from tui.cli.http_requests import FailoverAddresses, make_request_sender, send_command, send_request
+from tui.cli.options import add_address_argument
+from tui.cli.output import print_result, print_streaming_line, say, warn
 from tui.cli.parser import Commands, wait_a_second
 
 MODES: Final = ("unbounded", "shed", "demand")
@@ -21,10 +22,10 @@ pipeline is stalled because one of its nodes is not responding.
 """
 
 
-def add(commands: Commands) -> None:
-    command = commands.add("flow", flow, "Show, start or stop stream-processing pipelines")
+def add_flow_command(commands: Commands) -> None:
+    command = commands.add("flow", flow_command, "Show, start or stop stream-processing pipelines")
     command.epilog = FLOW_EPILOG
-    add_address(command, json=True)
+    add_address_argument(command, json=True)
     command.add_argument(
         "act",
         nargs="?",
@@ -87,7 +88,7 @@ def add(commands: Commands) -> None:
     )
 
 
-def flow(args: argparse.Namespace) -> int:
+def flow_command(args: argparse.Namespace) -> ExitStatus:
     if args.act:
         return _start_or_stop_pipeline(args)
     from cluster.runtime.clock import now
@@ -101,19 +102,21 @@ def flow(args: argparse.Namespace) -> int:
         if isinstance(pipelines, CommandError):
             warn(str(pipelines))
         else:
-            show(
+            print_result(
                 to_json(pipelines) if args.json else history.record_and_format(pipelines, now()),
                 streaming=args.watch,
             )
             if not args.watch:
                 return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
         wait_a_second()
-        pipelines = addresses.poll(lambda at: _refresh_and_fetch(addresses, at))
+        pipelines = addresses.query_with_failover(
+            lambda at: _fetch_peers_and_pipelines(addresses, at)
+        )
         if not args.json:
             print_streaming_line("")
 
 
-def _start_or_stop_pipeline(args: argparse.Namespace) -> int:
+def _start_or_stop_pipeline(args: argparse.Namespace) -> ExitStatus:
     from urllib.parse import quote
 
     if not args.name:
@@ -131,14 +134,14 @@ def _start_or_stop_pipeline(args: argparse.Namespace) -> int:
         raise CommandError(
             "starting a pipeline requires at least two nodes, for example --on n1 n2", EXIT_USAGE
         )
-    send_command(args.address, "POST", "/flows", pipeline_request(args))
+    send_command(args.address, "POST", "/flows", build_pipeline_request(args))
     say(
         f"Started pipeline {args.name}. To monitor it, run: {args.prog} flow {args.address} --watch"
     )
     return EXIT_OK
 
 
-def pipeline_request(args: argparse.Namespace) -> dict[str, object]:
+def build_pipeline_request(args: argparse.Namespace) -> dict[str, object]:
     """Build the request body for `POST /flows` from the command-line options."""
     first, *inner, last = args.on
     cost = {"cost_us": args.cost_ms * 1_000, "limit_per_s": args.limit, "worker": args.worker}
@@ -161,16 +164,16 @@ def pipeline_request(args: argparse.Namespace) -> dict[str, object]:
     }
 
 
-def _refresh_and_fetch(addresses: FailoverAddresses, address: str) -> dict[str, Any]:
+def _fetch_peers_and_pipelines(failover: FailoverAddresses, address: str) -> dict[str, Any]:
     from tui.cli.cluster_queries import fetch_peer_addresses
 
-    addresses.add(fetch_peer_addresses(send_request, address))
+    failover.add(fetch_peer_addresses(send_request, address))
     return _fetch_pipelines(address)
 
 
 def _fetch_pipelines(address: str) -> dict[str, Any]:
     from tui.cli.cluster_queries import query_each_node
-    from tui.cli.text.flow import merge_flows
+    from tui.cli.text.flow import merge_pipeline_reports
 
     def fetch(send: Any, node_address: str) -> dict[str, Any]:
         try:
@@ -178,7 +181,7 @@ def _fetch_pipelines(address: str) -> dict[str, Any]:
         except ValueError:
             raise NotANodeError(node_address) from None
 
-    responses = query_each_node(fetch, request_sender(address), address, CommandError)
+    responses = query_each_node(fetch, make_request_sender(address), address, CommandError)
     if not responses:
         raise NotANodeError(address)
-    return merge_flows({str(name): response for name, response in responses.items()})
+    return merge_pipeline_reports({str(name): response for name, response in responses.items()})

@@ -9,14 +9,15 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from tui.cli.argument_types import address, parse_output_directory, writable_file
+from cluster.errors import ExitStatus
+from tui.cli.argument_types import address, parse_output_directory, parse_output_file
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import PACKAGES as PACKAGES
 from tui.cli.manual_pages import (
     ROOT,
     full_names_by_short_name,
     page_files,
-    pages,
+    page_files_with_aliases,
     resolve_page_link,
 )
 from tui.cli.manual_search import search_manual
@@ -69,7 +70,7 @@ FUNCTION_words() {
 """  # verbatim
 
 
-def add(commands: Commands) -> None:
+def add_help_commands(commands: Commands) -> None:
     command = commands.add(
         "help", show_help, "Show a manual page, a command's options, or a term's definition"
     )
@@ -83,7 +84,7 @@ def add(commands: Commands) -> None:
     command.set_defaults(commands=commands)
 
     command = commands.add(
-        "completion", completion, "Print a shell script that enables tab completion"
+        "completion", completion_command, "Print a shell script that enables tab completion"
     )
     command.add_argument(
         "shell",
@@ -99,7 +100,7 @@ def add(commands: Commands) -> None:
 # --- pages -----------------------------------------------------------------------------------------
 
 
-def show_help(args: argparse.Namespace) -> int:
+def show_help(args: argparse.Namespace) -> ExitStatus:
     """Show the help for a topic.
 
     If the name matches several topics, use the first match in this order: the full name or alias of
@@ -114,7 +115,7 @@ def show_help(args: argparse.Namespace) -> int:
         return EXIT_OK
     topic = " ".join((args.word, *getattr(args, "rest", ())))
     name = topic.lower()
-    path = pages().get(name.removeprefix("docs/").removesuffix(".md"))
+    path = page_files_with_aliases().get(name.removeprefix("docs/").removesuffix(".md"))
     stems = full_names_by_short_name()
     if path is not None:
         note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
@@ -132,11 +133,15 @@ def show_help(args: argparse.Namespace) -> int:
     elif (
         name not in GLOSSARY
         and (name.startswith("-") or look_up(name) is None)
-        and (found := _search_text(topic, args.prog))
+        and (found := _format_search_results(topic, args.prog))
     ):
         say(found)
     else:
-        say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
+        say(
+            _glossary_text(
+                topic, args.prog, (*page_files_with_aliases(), *stems, *commands.parsers)
+            )
+        )
     return EXIT_OK
 
 
@@ -154,12 +159,12 @@ def _list_topics(commands: Commands, prog: str) -> None:
     say(f"\n{wrap_to_terminal(terms)}")
 
 
-def _show_manual_file(path: Path, prog: str, note: str = "") -> None:
+def _show_manual_file(path: Path, prog: str, footer: str = "") -> None:
     name = next(name for name, file in page_files().items() if file == path)
-    show_page(path.read_text(encoding="utf-8") + note, prog, name)
+    show_page(path.read_text(encoding="utf-8") + footer, prog, name)
 
 
-def _search_text(query: str, prog: str) -> str:
+def _format_search_results(query: str, prog: str) -> str:
     """Return the list of the sections that mention `query`, or an empty string if there are none."""
     results = search_manual(query)
     entries = [
@@ -175,7 +180,7 @@ def _search_text(query: str, prog: str) -> str:
 
 def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
     """Return the definition of a term, or the list of terms. Raise `CommandError` for an unknown word."""
-    from tui.terms import TERM_NAMES, look_up, suggest
+    from tui.terms import TERM_NAMES, look_up, suggest_similar_terms
 
     if word.lower() in GLOSSARY:
         return wrap_to_terminal(
@@ -183,7 +188,7 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
         )
     term = look_up(word)
     if term is None:
-        similar = suggest(word)
+        similar = suggest_similar_terms(word)
         advice = (
             suggest_closest(word, (*similar, *other_topics))
             or (f"did you mean {similar[0]}?" if similar else "")
@@ -199,15 +204,15 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
     return "\n\n".join((term.name, *paragraphs, "\n".join(map(wrap_to_terminal, references))))
 
 
-def show_page(text: str, prog: str, name: str = "") -> None:
-    """Render the Markdown of the page `name`, through a pager if the output is a terminal."""
+def show_page(markdown: str, prog: str, page_name: str = "") -> None:
+    """Render the Markdown of the page `page_name`, through a pager if the output is a terminal."""
     from contextlib import nullcontext
 
     from rich.console import Console, ConsoleOptions, RenderResult
     from rich.markdown import CodeBlock, Markdown
     from rich.segment import Segment
 
-    from tui.terminal import can_draw
+    from tui.terminal import is_ansi_terminal
 
     class WholeLines(CodeBlock):
         """A code block without inserted line breaks, so that its commands can be copied."""
@@ -221,24 +226,24 @@ def show_page(text: str, prog: str, name: str = "") -> None:
     class Page(Markdown):
         elements: ClassVar = {**Markdown.elements, "fence": WholeLines, "code_block": WholeLines}
 
-    console = Console(no_color=None if can_draw() else True)
+    console = Console(no_color=None if is_ansi_terminal() else True)
     console.width = min(console.width, WIDTH_MAX)
     os.environ.setdefault("LESS", "-RFX")  # Show colors, and exit if the page fits on the screen.
-    page = Page(adapt_for_terminal(text, prog, name), hyperlinks=False)
-    with console.pager(styles=True) if can_draw() else nullcontext():
+    page = Page(adapt_for_terminal(markdown, prog, page_name), hyperlinks=False)
+    with console.pager(styles=True) if is_ansi_terminal() else nullcontext():
         console.print(page, crop=False)
 
 
-def adapt_for_terminal(text: str, prog: str, name: str = "") -> str:
+def adapt_for_terminal(text: str, prog: str, page_name: str = "") -> str:
     """Adapt the text of a manual page for display in a terminal. Links become `help` commands, and
-    `./demo.sh` becomes `prog`. `name` is the name of the page.
+    `./demo.sh` becomes `prog`. `page_name` is the name of the page.
     """
 
     def replace_link(link: re.Match[str]) -> str:
         is_image, label, target = link.groups()
         if is_image:
             return f"(Image: {label})"
-        page = resolve_page_link(name, target)
+        page = resolve_page_link(page_name, target)
         return f"{label} (`{prog} help {page}`)" if page else label
 
     text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
@@ -256,7 +261,7 @@ def absolute_command_line() -> str:
     return script if re.fullmatch(r"[\w./-]+", script) else f"'{script}'"
 
 
-def completion(args: argparse.Namespace) -> int:
+def completion_command(args: argparse.Namespace) -> ExitStatus:
     if args.shell == "addresses":
         say("\n".join(known_addresses()))
         return EXIT_OK
@@ -272,7 +277,11 @@ def completion(args: argparse.Namespace) -> int:
         _assign_completers(parser._actions, addresses)
     for action in commands.parsers["help"]._actions:
         if action.dest == "word":
-            action.choices = [*pages(), *commands.parsers, *(t for t in TERM_NAMES if " " not in t)]
+            action.choices = [
+                *page_files_with_aliases(),
+                *commands.parsers,
+                *(t for t in TERM_NAMES if " " not in t),
+            ]
     script = shtab.complete(commands.top, args.shell)
     say(_patch_colon_completion(script) if args.shell == "bash" else script)
     return EXIT_OK
@@ -299,7 +308,7 @@ def _assign_completers(actions: Iterable[Any], address_completer: object) -> Non
                 _assign_completers(parser._actions, address_completer)
         elif action.type is address:
             action.complete = address_completer
-        elif action.type in (Path, writable_file) or str(action.metavar).startswith("FILE"):
+        elif action.type in (Path, parse_output_file) or str(action.metavar).startswith("FILE"):
             action.complete = shtab.FILE
         elif action.type is parse_output_directory or action.metavar == "DIR":
             action.complete = shtab.DIRECTORY

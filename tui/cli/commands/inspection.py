@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import address, parse_seconds
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
 from tui.cli.errors import (
@@ -21,15 +22,15 @@ from tui.cli.errors import (
 )
 from tui.cli.http_requests import (
     FailoverAddresses,
-    check_reachable,
     cluster_view,
     query_failure_history,
-    watch_external,
+    require_reachable_nodes,
+    watch_external_cluster,
 )
 from tui.cli.options import (
     PLAIN_HELP,
     WHERE,
-    add_address,
+    add_address_argument,
     add_appearance_options,
     add_credential_options,
     add_duration_option,
@@ -37,14 +38,14 @@ from tui.cli.options import (
     add_serve_options,
     appearance_from_args,
     create_browser_page,
+    make_line_printer,
     open_log,
-    print_and_log,
     serve_errors_as_command_errors,
 )
-from tui.cli.output import show, warn
+from tui.cli.output import print_result, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
 from tui.cli.text.layout import output_width
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
     from tui.view.model import ClusterView
@@ -62,9 +63,9 @@ line starts with "Unverified", and the exit status is 0 unless you specify --str
 INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 
 
-def add(commands: Commands) -> None:
-    command = commands.add("inspect", inspect, "Open the dashboard for a running cluster")
-    add_address(command, allow_external=True)
+def add_inspection_commands(commands: Commands) -> None:
+    command = commands.add("inspect", inspect_command, "Open the dashboard for a running cluster")
+    add_address_argument(command, allow_external=True)
     add_credential_options(command)
     command.add_argument(
         "--allow-faults",
@@ -79,9 +80,9 @@ def add(commands: Commands) -> None:
     add_log_option(command)
 
     command = commands.add(
-        "status", status, "Show the health of a cluster and the state of each node"
+        "status", status_command, "Show the health of a cluster and the state of each node"
     )
-    add_address(command, json=True, allow_external=True)
+    add_address_argument(command, json=True, allow_external=True)
     add_credential_options(command)
     polling = command.add_mutually_exclusive_group()
     polling.add_argument(
@@ -97,7 +98,7 @@ def add(commands: Commands) -> None:
     )
     polling.add_argument(
         "--without",
-        type=_node_names,
+        type=_parse_node_names,
         action="extend",
         metavar="NODE[,NODE]",
         help="Show what would fail if these nodes stopped, and exit with 1 unless nothing would",
@@ -105,14 +106,18 @@ def add(commands: Commands) -> None:
     command.add_flag("--strict", "Also exit with 1 if anything is unverified")
     command.epilog = STATUS_ENDS
 
-    command = commands.add("members", members, "Show each node's view of the cluster membership")
-    add_address(command, json=True, allow_external=True)
+    command = commands.add(
+        "members", members_command, "Show each node's view of the cluster membership"
+    )
+    add_address_argument(command, json=True, allow_external=True)
     add_credential_options(command)
     command.add_flag(
         "--groups", "Show only the groups of an external system, such as Horde registries"
     )
-    command = commands.add("ring", ring, "Show which nodes own each partition of the hash ring")
-    add_address(command, json=True, allow_external=True)
+    command = commands.add(
+        "ring", ring_command, "Show which nodes own each partition of the hash ring"
+    )
+    add_address_argument(command, json=True, allow_external=True)
     add_credential_options(command)
     command.add_argument(
         "--name",
@@ -125,20 +130,20 @@ def add(commands: Commands) -> None:
         help="Key whose owners to show on the rings of an external system. A Cassandra key is text unless it starts with a type hint, as in (int)42",
     )
     command = commands.add(
-        "incidents", incidents, "List node failures and the stages of their recovery"
+        "incidents", incidents_command, "List node failures and the stages of their recovery"
     )
-    add_address(command, json=True)
+    add_address_argument(command, json=True)
     command.epilog = INCIDENTS_END
 
 
-def _node_names(text: str) -> list[str]:
+def _parse_node_names(text: str) -> list[str]:
     names = [name.strip() for name in text.split(",")]
     if not all(names):
         raise argparse.ArgumentTypeError("expected node names that are separated by commas")
     return names
 
 
-def inspect(args: argparse.Namespace) -> int:
+def inspect_command(args: argparse.Namespace) -> ExitStatus:
     from tui.engines.registry import without_secrets
 
     if args.faults and "://" in args.address:
@@ -148,12 +153,12 @@ def inspect(args: argparse.Namespace) -> int:
         )
         raise CommandError(reason, EXIT_USAGE)
     page = create_browser_page(args, without_secrets(args.address))
-    fallback_addresses = check_reachable(args.address)  # Fail before opening the dashboard.
+    fallback_addresses = require_reachable_nodes(args.address)  # Fail before opening the dashboard.
     log = open_log(args)
-    if page is None and (args.plain or not can_draw()):
+    if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
 
-        return run_async(print_cluster_events(args.address, print_and_log(log)))
+        return run_async(print_cluster_events(args.address, make_line_printer(log)))
     appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 
@@ -162,13 +167,13 @@ def inspect(args: argparse.Namespace) -> int:
             args.address,
             page=page,
             appearance=appearance,
-            faults=args.faults,
+            allow_faults=args.faults,
             fallback_addresses=fallback_addresses,
-            on_view=log.observe if log else None,
+            on_view=log.log_new_events if log else None,
         )
 
 
-def status(args: argparse.Namespace) -> int:
+def status_command(args: argparse.Namespace) -> ExitStatus:
     # Programs of earlier releases build `args` without the newer options.
     args = argparse.Namespace(**{"strict": False, "without": None, **vars(args)})
     if args.strict and args.watch:
@@ -182,16 +187,15 @@ def status(args: argparse.Namespace) -> int:
             from tui.engines.registry import without_secrets
 
             error.by_address = error.by_address or {without_secrets(args.address): error}
-            show(to_json(unreachable_status(error)))
+            print_result(to_json(unreachable_status(error)))
         raise
 
 
-def _report_status(args: argparse.Namespace) -> int:
+def _report_status(args: argparse.Namespace) -> ExitStatus:
     from cluster.runtime.clock import now as clock
     from tui.cli.text.json_text import to_json
     from tui.cli.text.status import StatusWatch, summary_lines
-    from tui.cli.text.status_report import Status, unreachable_status
-    from tui.cli.text.status_report import status as build_status
+    from tui.cli.text.status_report import Status, build_status, unreachable_status
 
     if args.wait is not None:
         return _wait_until_healthy(args)
@@ -199,7 +203,7 @@ def _report_status(args: argparse.Namespace) -> int:
 
     def print_if_changed(report: Status, now: int, summary: Sequence[str] = ()) -> None:
         if watch.has_changed(report):
-            show(
+            print_result(
                 to_json(report)
                 if args.json
                 else watch.format_status(report, now, output_width(), summary),
@@ -212,7 +216,7 @@ def _report_status(args: argparse.Namespace) -> int:
     if not args.watch:
         return _print_status(args, *cluster_view(args.address))
     if "://" in args.address:  # The adapter must remember nodes between polls.
-        return run_async(watch_external(args.address, on_view))
+        return run_async(watch_external_cluster(args.address, on_view))
     watched = FailoverAddresses(args.address)
     result = cluster_view(args.address)  # A failure of the first poll is fatal.
     while True:
@@ -222,25 +226,24 @@ def _report_status(args: argparse.Namespace) -> int:
             watched.add(node.window for node in result[0].nodes.values())
             on_view(*result)
         wait_a_second()
-        result = watched.poll(cluster_view)
+        result = watched.query_with_failover(cluster_view)
 
 
-def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> int:
+def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> ExitStatus:
     """Print the status, and return the exit status of the check that the options ask for."""
     from msgspec.structs import replace
 
     from tui.cli.text.json_text import to_json
     from tui.cli.text.status import status_text, summary_lines
-    from tui.cli.text.status_report import prediction
-    from tui.cli.text.status_report import status as build_status
+    from tui.cli.text.status_report import build_status, predict_outage
 
     report = build_status(view, now)
     if args.without:
         try:
-            report = replace(report, without=prediction(view, now, args.without))
+            report = replace(report, without=predict_outage(view, now, args.without))
         except ValueError as error:
             raise CommandError(f"--without: {error}", EXIT_USAGE) from None
-    show(
+    print_result(
         to_json(report)
         if args.json
         else status_text(report, output_width(), summary_lines(view, now))
@@ -250,7 +253,7 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> int:
     return EXIT_OK if report.fine and (report.verified or not args.strict) else EXIT_FAILURE
 
 
-def _wait_until_healthy(args: argparse.Namespace) -> int:
+def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
     """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
     cluster detects a stopped node only after a delay. Both polls must find the same ring, because a
     resharding tool moves one range at a time, and the nodes report nothing between two ranges.
@@ -259,7 +262,11 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
 
     from tui.cli.text.status import NUMBERS
     from tui.status.health.findings import assess_health
-    from tui.status.health.restarts import restart_blocker, restart_warnings, unlisted_hints_blocker
+    from tui.status.health.restarts import (
+        delayed_hints_wait_reason,
+        restart_wait_reason,
+        restart_warnings,
+    )
     from tui.status.state.coverage import common_ring
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
@@ -271,7 +278,9 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
             result, now = cluster_view(args.address)
             assessment = assess_health(result, now)
             failed_at = now if assessment.alarms else failed_at
-            reason = restart_blocker(result, now) or unlisted_hints_blocker(result, now, failed_at)
+            reason = restart_wait_reason(result, now) or delayed_hints_wait_reason(
+                result, now, failed_at
+            )
             if args.strict and assessment.unverified:
                 reason = reason or f"Could not check {assessment.unverified[0].subject}."
             digest = ring.digest if (ring := common_ring(result.nodes, now)) else ""
@@ -297,26 +306,26 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
     return EXIT_OK if healthy_polls else EXIT_FAILURE
 
 
-def members(args: argparse.Namespace) -> int:
+def members_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.members import groups_text, members_text
-    from tui.cli.text.members import members as member_states
+    from tui.cli.text.members import format_group_members, members_text
+    from tui.cli.text.members import membership_matrix as member_states
     from tui.cli.text.observed_report import group_status
 
     view, now = cluster_view(args.address)
     if args.groups and args.json:
-        return show(to_json(list(map(group_status, view.observed.groups))))
+        return print_result(to_json(list(map(group_status, view.observed.groups))))
     if args.groups:
-        return show(groups_text(view)[1:] or ["The cluster reports no groups."])
+        return print_result(format_group_members(view)[1:] or ["The cluster reports no groups."])
     matrix = member_states(view, now)
     if args.json:
-        return show(to_json(matrix))
-    return show(members_text(matrix, list(view.nodes)) + groups_text(view))
+        return print_result(to_json(matrix))
+    return print_result(members_text(matrix, list(view.nodes)) + format_group_members(view))
 
 
-def ring(args: argparse.Namespace) -> int:
+def ring_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.ring import ring as ring_document
+    from tui.cli.text.ring import ring_json as ring_document
     from tui.cli.text.ring import ring_text, rings_json, rings_text
     from tui.status.state.coverage import common_ring
     from tui.status.text.external_systems import unavailable_reason
@@ -324,23 +333,25 @@ def ring(args: argparse.Namespace) -> int:
     view, now = cluster_view(args.address)
     result, none = ring_document(view, now), unavailable_reason(view, "ring")
     if view.observed.rings and args.json:
-        return show(to_json(result | rings_json(view, now, args.name, args.key)))
+        return print_result(to_json(result | rings_json(view, now, args.name, args.key)))
     if view.observed.rings:
-        return show(rings_text(view, now, args.name, args.key))
+        return print_result(rings_text(view, now, args.name, args.key))
     if args.name is not None or args.key is not None:
         message = f"--name and --key need named rings, and this cluster has none. {none}"
         raise CommandError(message.rstrip(), EXIT_USAGE)
     table = common_ring(view.nodes, now)
-    return show(to_json(result) if args.json else [none] if none else ring_text(result, table))
+    return print_result(
+        to_json(result) if args.json else [none] if none else ring_text(result, table)
+    )
 
 
-def incidents(args: argparse.Namespace) -> int:
-    from tui.cli.text.incidents import incidents as incidents_document
+def incidents_command(args: argparse.Namespace) -> ExitStatus:
+    from tui.cli.text.incidents import build_incidents_document as incidents_document
     from tui.cli.text.incidents import incidents_text
     from tui.cli.text.json_text import to_json
 
     report = incidents_document(*query_failure_history(args.address))
-    show(to_json(report) if args.json else incidents_text(report))
+    print_result(to_json(report) if args.json else incidents_text(report))
     return EXIT_FAILURE if report.open else EXIT_OK
 
 
@@ -353,7 +364,9 @@ and you can fix it with --repair.
 
 
 def add_recording_commands(commands: Commands) -> None:
-    command = commands.add("record", record, "Record the events of a running cluster to a file")
+    command = commands.add(
+        "record", record_command, "Record the events of a running cluster to a file"
+    )
     command.add_argument("address", type=address, nargs="?", metavar="ADDRESS", help=WHERE)
     command.add_argument(
         "file",
@@ -369,7 +382,9 @@ def add_recording_commands(commands: Commands) -> None:
     add_duration_option(command)
     command.epilog = RECORD_ENDS
 
-    command = commands.add("replay", replay, "Play back a recording in the dashboard, or export it")
+    command = commands.add(
+        "replay", replay_command, "Play back a recording in the dashboard, or export it"
+    )
     command.add_argument(
         "file",
         type=Path,
@@ -381,7 +396,7 @@ def add_recording_commands(commands: Commands) -> None:
     add_export_options(command)
 
 
-def record(args: argparse.Namespace) -> int:
+def record_command(args: argparse.Namespace) -> ExitStatus:
     if args.repair is not None:
         if args.address is not None:
             message = "--repair cannot be used with an address. Pass only --repair FILE.rec."
@@ -389,23 +404,23 @@ def record(args: argparse.Namespace) -> int:
         from tui.recording.repair import RepairFailedError, repair_recording
 
         with exit_on_error(EXIT_FAILURE, RepairFailedError), _exit_if_unreadable(args.repair):
-            return show(repair_recording(args.repair))
+            return print_result(repair_recording(args.repair))
     if args.address is None or args.file is None:
         example = f"{args.prog} record 127.0.0.1:7500 incident.rec"
         message = f"record requires an ADDRESS and an output FILE.rec, for example: {example}"
         raise CommandError(message, EXIT_USAGE)
     if args.file.exists():
         raise CommandError(f"{args.file} already exists. Choose another file name.", EXIT_USAGE)
-    check_reachable(args.address)
-    from tui.cli.commands.record import creation_error, record_cluster
+    require_reachable_nodes(args.address)
+    from tui.cli.commands.record import file_creation_error, record_cluster
 
     try:
         return run_async(record_cluster(args.address, args.file, args.lasting, args.prog))
     except OSError as error:
-        raise creation_error(args.file, error) from None
+        raise file_creation_error(args.file, error) from None
 
 
-def replay(args: argparse.Namespace) -> int:
+def replay_command(args: argparse.Namespace) -> ExitStatus:
     from tui.recording.reader import Recording
 
     check_export_options(args)
@@ -420,8 +435,10 @@ def replay(args: argparse.Namespace) -> int:
 
         # The name might not be valid UTF-8.
         name = args.file.name.encode("utf-8", "replace").decode()
-        page = create_browser_page(args, name, recording=quote(os.fsencode(args.file.resolve())))
-        if page is None and not can_draw():
+        page = create_browser_page(
+            args, name, recording_path=quote(os.fsencode(args.file.resolve()))
+        )
+        if page is None and not is_ansi_terminal():
             raise CommandError(
                 "the dashboard requires a terminal. Use --serve PORT to view it in a browser.",
                 EXIT_USAGE,

@@ -10,6 +10,7 @@ import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import (
     parse_header_value,
@@ -19,7 +20,7 @@ from tui.cli.argument_types import (
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect
 from tui.cli.options import add_at_option
-from tui.cli.output import ignore_broken_pipe, show, warn
+from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands, Parser
 from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
 
@@ -41,7 +42,7 @@ _SUBCOMMAND_HELP: Final = {
 }
 
 
-def add(commands: Commands) -> None:
+def add_kv_command(commands: Commands) -> None:
     command = commands.add("kv", None, "Read, write and delete keys in the key-value store")
     verbs = command.add_subparsers(
         metavar="get|put|delete|update", required=True, parser_class=Parser
@@ -82,7 +83,7 @@ def add(commands: Commands) -> None:
                 help="Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
             )
         sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
-        sub.set_defaults(run=kv, verb=verb)
+        sub.set_defaults(run=kv_command, verb=verb)
 
 
 def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:
@@ -132,7 +133,9 @@ def build_crdt_update_body(args: argparse.Namespace) -> bytes:
         if args.field is not None or args.field_type is not None:
             message = f"--field and --field-type apply only to maps, not to a {args.type}"
             raise CommandError(message, EXIT_USAGE)
-        return json.dumps(_build_change(TYPES[args.type].takes, f"a {args.type}", args)).encode()
+        return json.dumps(
+            _crdt_change_json(TYPES[args.type].takes, f"a {args.type}", args)
+        ).encode()
     if not args.field:
         message = (
             "updating a map requires --field NAME. To remove a field, use --field NAME --remove."
@@ -143,11 +146,11 @@ def build_crdt_update_body(args: argparse.Namespace) -> bytes:
     kind = args.field_type or "counter"
     body = {"field": args.field, "type": kind}
     target = f"a {kind} field (see --field-type)"
-    return json.dumps({**body, **_build_change(TYPES[kind].takes, target, args)}).encode()
+    return json.dumps({**body, **_crdt_change_json(TYPES[kind].takes, target, args)}).encode()
 
 
-def _build_change(
-    argument_kind: ChangeArgument, target: str, args: argparse.Namespace
+def _crdt_change_json(
+    argument_kind: ChangeArgument, target_label: str, args: argparse.Namespace
 ) -> dict[str, object]:
     match argument_kind:
         case "number":
@@ -164,7 +167,7 @@ def _build_change(
             if args.set is not None:
                 return {"set": parse_value(args.set)}
             expected = "--set with a value, for example --set a"
-    raise CommandError(f"updating {target} requires {expected}", EXIT_USAGE)
+    raise CommandError(f"updating {target_label} requires {expected}", EXIT_USAGE)
 
 
 def _is_valid_causal_context(text: str) -> bool:
@@ -178,7 +181,7 @@ def _is_valid_causal_context(text: str) -> bool:
     return True
 
 
-def _send(args: argparse.Namespace) -> KeyResult:
+def _send_kv_request(args: argparse.Namespace) -> KeyResult:
     """Send the request. A write without `--context` uses an empty causal context, so it replaces no
     existing version.
     """
@@ -214,8 +217,8 @@ def _send(args: argparse.Namespace) -> KeyResult:
         return client.get(key, r=args.quorum)
 
 
-def kv(args: argparse.Namespace) -> int:
-    result = _send(args)
+def kv_command(args: argparse.Namespace) -> ExitStatus:
+    result = _send_kv_request(args)
     try:
         return _print_result(args, result)
     # The response has an unexpected structure.
@@ -223,7 +226,7 @@ def kv(args: argparse.Namespace) -> int:
         raise NotANodeError(args.at) from None
 
 
-def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
+def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
     from cluster.client.results import PROOF_HEADER
 
     status, _, body = result.response
@@ -231,7 +234,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
         args.verb, status, result.response.header(PROOF_HEADER), result.context, body
     )
     if args.json:
-        show(kv_json(response))
+        print_result(kv_json(response))
     else:
         with ignore_broken_pipe():
             sys.stdout.buffer.write(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()))

@@ -8,11 +8,17 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from tui.cli.argument_types import address, non_negative_integer, parse_fraction, parse_milliseconds
+from cluster.errors import ExitStatus
+from tui.cli.argument_types import (
+    address,
+    parse_fraction,
+    parse_milliseconds,
+    parse_non_negative_int,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.http_requests import cluster_view, send_command, send_request
-from tui.cli.options import add_address, add_at_option
-from tui.cli.output import redirect_to_devnull, say, show
+from tui.cli.options import add_address_argument, add_at_option
+from tui.cli.output import print_result, redirect_to_devnull, say
 from tui.cli.parser import Commands, Parser, run_async
 
 if TYPE_CHECKING:
@@ -86,7 +92,7 @@ def add_fault_commands(commands: Commands) -> None:
             )
         if fault_type.kind == "heal":
             sub.add_flag("--everywhere", "Remove the faults on every node of the cluster")
-        sub.set_defaults(run=fault, verb=fault_type.kind)
+        sub.set_defaults(run=fault_command, verb=fault_type.kind)
     summary = "Create a network partition between the listed nodes and the rest of the cluster"
     sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
     sub.add_argument(
@@ -95,10 +101,10 @@ def add_fault_commands(commands: Commands) -> None:
         help="Comma-separated names of the nodes on one side of the network partition",
     )
     add_at_option(sub)
-    sub.set_defaults(run=partition)
+    sub.set_defaults(run=partition_command)
 
 
-def fault(args: argparse.Namespace) -> int:
+def fault_command(args: argparse.Namespace) -> ExitStatus:
     """Inject or remove a network fault, and print the node's active faults."""
     from tui.cli.cluster_queries import unknown_peers_error
 
@@ -110,11 +116,11 @@ def fault(args: argparse.Namespace) -> int:
     for name in ("direction", "fraction", "delay_ms"):
         if hasattr(args, name):
             body[name] = getattr(args, name)
-    in_force = send_command(args.at, "POST", "/fault", body, proof="in_force")
-    return show(in_force or [f"No faults are active on {args.at}."])
+    in_force = send_command(args.at, "POST", "/fault", body, result_field="in_force")
+    return print_result(in_force or [f"No faults are active on {args.at}."])
 
 
-def partition(args: argparse.Namespace) -> int:
+def partition_command(args: argparse.Namespace) -> ExitStatus:
     from tui.commands import InjectFault, InvalidCommandError, parse_command
 
     def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
@@ -130,7 +136,7 @@ def partition(args: argparse.Namespace) -> int:
 
 def _run_fault_action(
     args: argparse.Namespace, action: Callable[[LinkFaults, ClusterView], Awaitable[str]]
-) -> int:
+) -> ExitStatus:
     """Fetch the cluster's current state, and call `action` to inject or remove a network fault. If
     the request is rejected, the command exits with status 2.
     """
@@ -142,7 +148,9 @@ def _run_fault_action(
 
     async def apply_fault() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
-        return show([await action(link_faults.LinkFaults(lambda: view, undo_hint=heal), view)])
+        return print_result(
+            [await action(link_faults.LinkFaults(lambda: view, undo_hint=heal), view)]
+        )
 
     try:
         return run_async(apply_fault())
@@ -155,9 +163,9 @@ def _run_fault_action(
 
 def add_rebalance_commands(commands: Commands) -> None:
     command = commands.add(
-        "transfers", transfers, "List, cancel or resume partition transfers between nodes"
+        "transfers", transfers_command, "List, cancel or resume partition transfers between nodes"
     )
-    add_address(command, json=True)
+    add_address_argument(command, json=True)
     command.add_argument(
         "act",
         nargs="?",
@@ -167,15 +175,15 @@ def add_rebalance_commands(commands: Commands) -> None:
     command.add_argument(
         "partition",
         nargs="?",
-        type=non_negative_integer,
+        type=parse_non_negative_int,
         metavar="PARTITION",
         help="Number of the partition whose transfer to cancel or resume",
     )
 
     command = commands.add(
-        "plan", plan, "Preview the data movement that adding or draining nodes would cause"
+        "plan", plan_command, "Preview the data movement that adding or draining nodes would cause"
     )
-    add_address(command, json=True)
+    add_address_argument(command, json=True)
     for name, text in (
         ("--join", "Name of a node to add; can be repeated"),
         ("--drain", "Name of a node to drain; can be repeated"),
@@ -183,7 +191,7 @@ def add_rebalance_commands(commands: Commands) -> None:
         command.add_argument(name, action="append", default=[], metavar="NODE", help=text)
 
     command = commands.add(
-        "drain", drain, "Move a node's partitions to other nodes without stopping it"
+        "drain", drain_command, "Move a node's partitions to other nodes without stopping it"
     )
     command.add_argument(
         "address",
@@ -193,7 +201,9 @@ def add_rebalance_commands(commands: Commands) -> None:
     )
     command.add_flag("--undo", "Cancel the drain, so that the node owns partitions again")
 
-    command = commands.add("forget", forget, "Permanently remove failed nodes from the cluster")
+    command = commands.add(
+        "forget", forget_command, "Permanently remove failed nodes from the cluster"
+    )
     command.add_argument(
         "nodes",
         nargs="+",
@@ -205,12 +215,12 @@ def add_rebalance_commands(commands: Commands) -> None:
     command.add_flag("--json", "Print the result as JSON. Without --yes, this is a dry run")
 
 
-def transfers(args: argparse.Namespace) -> int:
+def transfers_command(args: argparse.Namespace) -> ExitStatus:
     """List the partition transfers of the cluster, or cancel or resume one transfer on the
     specified node.
     """
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.partitions import transfers as transfer_rows
+    from tui.cli.text.partitions import transfers_json as transfer_rows
     from tui.cli.text.partitions import transfers_text
 
     if args.act:
@@ -226,17 +236,17 @@ def transfers(args: argparse.Namespace) -> int:
         say(f"{done} the transfer of partition {args.partition}.")
         return EXIT_OK
     result = transfer_rows(*cluster_view(args.address))
-    return show(to_json(result) if args.json else transfers_text(result))
+    return print_result(to_json(result) if args.json else transfers_text(result))
 
 
-def plan(args: argparse.Namespace) -> int:
+def plan_command(args: argparse.Namespace) -> ExitStatus:
     """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
     would leave more partitions under-replicated.
     """
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.partitions import plan_document, plan_rebalance, plan_text
+    from tui.cli.text.partitions import plan_json, plan_rebalance, plan_text
 
     if not args.join and not args.drain:
         raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
@@ -244,11 +254,11 @@ def plan(args: argparse.Namespace) -> int:
     with exit_on_error(EXIT_USAGE, PlanError):
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
-    show(to_json(plan_document(result)) if args.json else plan_text(result))
+    print_result(to_json(plan_json(result)) if args.json else plan_text(result))
     return EXIT_FAILURE if result.short_after > result.short_before else EXIT_OK
 
 
-def drain(args: argparse.Namespace) -> int:
+def drain_command(args: argparse.Namespace) -> ExitStatus:
     send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
     say(
         "Drain cancelled. The node will own partitions again."
@@ -258,7 +268,7 @@ def drain(args: argparse.Namespace) -> int:
     return EXIT_OK
 
 
-def forget(args: argparse.Namespace) -> int:
+def forget_command(args: argparse.Namespace) -> ExitStatus:
     """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
@@ -270,12 +280,12 @@ def forget(args: argparse.Namespace) -> int:
     with exit_on_error(EXIT_USAGE, PlanError):
         result = node_removal_preview(view, now, names)
     if args.json and not args.yes:
-        return show(to_json(result))
+        return print_result(to_json(result))
     command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
     try:
         if not args.json:
-            show(format_removal_preview(result), streaming=not args.yes)
-        agreed = args.yes or _confirm(command_line)
+            print_result(format_removal_preview(result), streaming=not args.yes)
+        agreed = args.yes or _ask_confirmation(command_line)
     except BrokenPipeError:
         redirect_to_devnull(sys.stdout)
         raise _confirmation_error(command_line) from None
@@ -284,7 +294,7 @@ def forget(args: argparse.Namespace) -> int:
         return EXIT_FAILURE
     send_command(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     node_names = " ".join(names)
-    return show(
+    return print_result(
         to_json({**result, "done": True})
         if args.json
         else [f"Permanently removed {node_names} from the cluster."]
@@ -298,7 +308,7 @@ def _confirmation_error(command_line: str) -> CommandError:
     )
 
 
-def _confirm(command_line: str) -> bool:
+def _ask_confirmation(command_line: str) -> bool:
     """Ask the user for confirmation. `command_line` is the command to suggest if there is no
     terminal.
     """

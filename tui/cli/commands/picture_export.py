@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cluster.experiments.compare.results import Comparison
-from cluster.experiments.pairs.model import PAIRS, PairRecord
+from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.output import warn
 from tui.dashboard.saving import overwrite_text_file
@@ -23,7 +23,7 @@ from tui.draw.themes import Palette
 from tui.export.html_player import PHONE, PageTab, PlayerPage
 from tui.scene import Scene
 from tui.screens.compare.screen import render_comparison
-from tui.view.format import counted, size
+from tui.view.format import counted, format_bytes
 from tui.view.model import ClusterView
 
 WIDTH: Final = 118
@@ -53,7 +53,7 @@ def export_comparisons(comparisons: list[Comparison], args: argparse.Namespace) 
     _export_charts("Architectures compared", pictures, Path(args.export), args.theme or "dark")
 
 
-def export_design_experiments(records: list[PairRecord], args: argparse.Namespace) -> None:
+def export_design_experiments(records: list[ExperimentRecord], args: argparse.Namespace) -> None:
     """Write the results of the experiments that compare a wrong design with a right one to the
     `--export` file. Raises `CommandError` if the file cannot be written.
     """
@@ -69,23 +69,23 @@ def export_design_experiments(records: list[PairRecord], args: argparse.Namespac
     _export_charts(title, pictures, Path(args.export), args.theme or "dark")
 
 
-def _export_charts(title: str, pictures: list[NamedChart], file: Path, palette: Palette) -> None:
+def _export_charts(title: str, charts: list[NamedChart], file: Path, palette: Palette) -> None:
     is_html = file.suffix.lower() == ".html"
     try:
         text = (
-            _render_html(title, pictures, palette)
+            _render_html(title, charts, palette)
             if is_html
-            else frame_to_svg(_stack_vertically(pictures), palette)
+            else frame_to_svg(_stack_vertically(charts), palette)
         )
         overwrite_text_file(file, text)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
-    warn(f"{file}: {counted(len(pictures), 'chart')}, {size(file.stat().st_size)}")
+    warn(f"{file}: {counted(len(charts), 'chart')}, {format_bytes(file.stat().st_size)}")
 
 
-def _stack_vertically(pictures: list[NamedChart]) -> Frame:
+def _stack_vertically(charts: list[NamedChart]) -> Frame:
     """Render the charts into one frame, stacked vertically."""
-    frames = [chart.draw(WIDTH) for chart in pictures]
+    frames = [chart.draw(WIDTH) for chart in charts]
     column = Frame(WIDTH, sum(frame.height for frame in frames))
     y = 0
     for frame in frames:
@@ -94,11 +94,11 @@ def _stack_vertically(pictures: list[NamedChart]) -> Frame:
     return column
 
 
-def _render_html(title: str, pictures: list[NamedChart], palette: Palette) -> str:
+def _render_html(title: str, charts: list[NamedChart], palette: Palette) -> str:
     page = PlayerPage(palette, SCENE.glyphs)
-    for chart in pictures:
-        page.begin(PageTab(chart.name, chart.description))
+    for chart in charts:
+        page.add_tab(PageTab(chart.name, chart.description))
         for size_name, width in (("wide", WIDTH), ("phone", PHONE[0])):
             frame = chart.draw(width)
-            page.add(chart.name, size_name, frame, ("compare", SCENE), frame.height)
-    return page.render_html(title, pictures[0].name)
+            page.add_frame(chart.name, size_name, frame, ("compare", SCENE), frame.height)
+    return page.render_html(title, charts[0].name)

@@ -11,11 +11,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from cluster.errors import ExitStatus
 from cluster.facts import Fact
 from cluster.lab.cluster import ONE_COPY, replication_factor_for
-from cluster.lab.demo import Demo, DemoOptions, Stopping, listen_for_stop_signals
+from cluster.lab.demo import Demo, DemoOptions, StopEvent, listen_for_stop_signals
 from tui.cli.plain_log import PERIOD_S, PlainLog
-from tui.cli.text.layout import clock
+from tui.cli.text.layout import format_time
 from tui.fold.fold import fold
 from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ExternalClusterSource, open_fact_source
@@ -28,7 +29,7 @@ INTERRUPTED: Final = 130
 LinePrinter = Callable[[str], None]
 
 
-async def print_cluster_events(address: str, print_line: LinePrinter) -> int:
+async def print_cluster_events(address: str, print_line: LinePrinter) -> ExitStatus:
     """Print a cluster's events until Ctrl-C, for `inspect --plain`."""
     source = open_fact_source(address)
     source.start()
@@ -40,9 +41,9 @@ async def print_cluster_events(address: str, print_line: LinePrinter) -> int:
     return INTERRUPTED if stopping.interrupted else 0
 
 
-async def follow_demo(
+async def run_text_demo(
     options: DemoOptions, print_line: LinePrinter, duration_s: float | None
-) -> int:
+) -> ExitStatus:
     """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
     After a timed run, read back every acknowledged write and return 1 if any is missing. May raise
@@ -52,7 +53,7 @@ async def follow_demo(
     lab_facts: list[Fact] = []
 
     def on_fact(fact: Fact) -> None:
-        source.notice(fact)
+        source.learn_address_from(fact)
         lab_facts.append(fact)
 
     kind = options.architecture
@@ -60,13 +61,15 @@ async def follow_demo(
     summary = f"seed {options.seed}, {count}, {options.profile} profile"
     if (options.replicas or replication_factor_for(options.nodes)) == 1:
         summary += f", {ONE_COPY}"
-    print_line(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
+    print_line(
+        f"{format_time(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else "")
+    )
     demo = Demo(options, on_fact)
     source.start()
     with listen_for_stop_signals() as stopping:
         endless = duration_s is None
         printing = asyncio.create_task(
-            _print_events(source, lab_facts, print_line, stopping, endless=endless)
+            _print_events(source, lab_facts, print_line, stopping, stop_on_epipe=endless)
         )
         starting = asyncio.create_task(demo.start())
         stopped = asyncio.create_task(stopping.wait())
@@ -82,8 +85,8 @@ async def follow_demo(
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.check_lost_writes()
-            print_line(f"{clock(now_us())}  --  audit: {audit}")
-            return 1 if audit.unreadable else 0
+            print_line(f"{format_time(now_us())}  --  audit: {audit}")
+            return 1 if audit.unreadable_keys else 0
         finally:
             stopping.set()
             await demo.stop()
@@ -105,13 +108,13 @@ def stdout_is_closed() -> bool:
 
 async def _print_events(
     source: LiveSource | ExternalClusterSource,
-    lab_facts: list[Fact],
+    launcher_facts: list[Fact],
     print_line: LinePrinter,
-    stopping: Stopping,
+    stopping: StopEvent,
     *,
-    endless: bool = True,
+    stop_on_epipe: bool = True,
 ) -> None:
-    """Print new cluster events four times per second, until a stop is requested. If `endless` is
+    """Print new cluster events four times per second, until a stop is requested. If `stop_on_epipe` is
     true, a closed output pipe raises `BrokenPipeError`.
     """
     view = ClusterView()
@@ -120,9 +123,9 @@ async def _print_events(
         with suppress(TimeoutError):
             async with asyncio.timeout(PERIOD_S):
                 await stopping.wait()
-        if endless and stdout_is_closed():
+        if stop_on_epipe and stdout_is_closed():
             raise BrokenPipeError
-        batch: Sequence[Fact] = [*lab_facts, *source.drain()]
-        lab_facts.clear()
+        batch: Sequence[Fact] = [*launcher_facts, *source.drain()]
+        launcher_facts.clear()
         view = fold(view, batch)
         plain.print_new_events(view, live_view_time(view, now_us()))

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from cluster.errors import ExitStatus
 from cluster.lab.demo import listen_for_stop_signals
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import say, warn
@@ -15,8 +16,8 @@ from tui.engines.registry import without_secrets
 from tui.recording.writer import Recorder
 from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ExternalClusterSource, open_fact_source
-from tui.terminal import can_draw
-from tui.view.format import counted, elapsed, size
+from tui.terminal import is_ansi_terminal
+from tui.view.format import counted, format_bytes, format_stopwatch
 
 RECORD_PERIOD_S: Final = 0.1
 POLLS_PER_UPDATE: Final = 10
@@ -28,7 +29,9 @@ LOST: Final = ("removed", "replaced")
 """States of a recording file in which its data can no longer be read."""
 
 
-async def record_cluster(address: str, path: Path, duration_s: float | None, prog: str) -> int:
+async def record_cluster(
+    address: str, path: Path, duration_s: float | None, prog: str
+) -> ExitStatus:
     """Record a cluster until Ctrl-C or for `duration_s` seconds, and finalise the file.
 
     Raises `OSError` if the file can't be created, and `CommandError` if a later write fails.
@@ -38,11 +41,11 @@ async def record_cluster(address: str, path: Path, duration_s: float | None, pro
     recorder = Recorder(path, address, now_us())
     try:
         await _record_until_stopped(source, recorder, duration_s)
-        return _report_recording(recorder, path, address, prog)
+        return _print_summary(recorder, path, address, prog)
     except BrokenPipeError:
         raise  # The output pipe was closed, but the recording is complete.
     except OSError as error:
-        raise write_error(path, recorder, error, prog) from None
+        raise file_write_error(path, recorder, error, prog) from None
 
 
 def _remove_empty_recording(path: Path, recorder: Recorder) -> None:
@@ -50,13 +53,13 @@ def _remove_empty_recording(path: Path, recorder: Recorder) -> None:
         path.unlink(missing_ok=True)
 
 
-def creation_error(path: Path, error: OSError) -> CommandError:
+def file_creation_error(path: Path, error: OSError) -> CommandError:
     """Return the error to raise when the file for a recording can't be created."""
     advice = "Choose a file in a directory that exists and is writable."
     return CommandError(f"{path}: {error.strerror or error}. {advice}", EXIT_FAILURE)
 
 
-def write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> CommandError:
+def file_write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> CommandError:
     """Return the error for a failed write to a recording, and delete the file if it is empty."""
     reason = error.strerror or error
     if not recorder.facts_written:
@@ -75,7 +78,7 @@ def write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> Co
 async def _record_until_stopped(
     source: LiveSource | ExternalClusterSource, recorder: Recorder, duration_s: float | None
 ) -> None:
-    is_terminal = can_draw(sys.stderr)
+    is_terminal = is_ansi_terminal(sys.stderr)
     with recorder, listen_for_stop_signals() as stopping:
         source.start()
         polls = 0
@@ -84,7 +87,7 @@ async def _record_until_stopped(
                 with suppress(TimeoutError):
                     async with asyncio.timeout(RECORD_PERIOD_S):
                         await stopping.wait()
-                recorder.observe(source.drain(), now_us())
+                recorder.record_facts(source.drain(), now_us())
                 polls += 1
                 if polls % POLLS_PER_UPDATE == 0 and recorder.file_status in LOST:
                     break  # The file is gone, so further writes would be lost.
@@ -97,12 +100,12 @@ async def _record_until_stopped(
                     break
         finally:
             await source.close()
-            recorder.observe(source.drain(), now_us())
+            recorder.record_facts(source.drain(), now_us())
     if is_terminal:
         print(file=sys.stderr)
 
 
-def _report_recording(recorder: Recorder, path: Path, address: str, prog: str) -> int:
+def _print_summary(recorder: Recorder, path: Path, address: str, prog: str) -> ExitStatus:
     if recorder.file_status in LOST:
         raise CommandError(f"{path} was {_describe_lost_recording(recorder)}", EXIT_FAILURE)
     if not recorder.view.nodes:
@@ -127,7 +130,7 @@ def _describe_lost_recording(recorder: Recorder) -> str:
             "deleted during the recording, so the recorded events are lost. Record to a new file."
         )
     message = (
-        f"replaced by another file during the recording, so the {recorder.facts:,} recorded "
+        f"replaced by another file during the recording, so the {recorder.fact_count:,} recorded "
         "events are lost"
     )
     return f"{message}, except for any that the replacement contains. Record to a new file."
@@ -135,10 +138,10 @@ def _describe_lost_recording(recorder: Recorder) -> str:
 
 def format_progress(recorder: Recorder, now: int) -> str:
     """Format the duration, event count and size of a recording."""
-    bytes_per_event = recorder.bytes_written / max(1, recorder.facts)
+    bytes_per_event = recorder.bytes_written / max(1, recorder.fact_count)
     nodes = len(recorder.view.nodes)
     return (
-        f"{elapsed((now - recorder.began) // 1_000_000)}  {recorder.facts:,} events from "
-        f"{counted(nodes, 'node')}, {size(recorder.bytes_written)}, {bytes_per_event:.0f} bytes per "
+        f"{format_stopwatch((now - recorder.began) // 1_000_000)}  {recorder.fact_count:,} events from "
+        f"{counted(nodes, 'node')}, {format_bytes(recorder.bytes_written)}, {bytes_per_event:.0f} bytes per "
         "event"
     )

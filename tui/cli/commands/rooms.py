@@ -7,11 +7,12 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_room_name, read_standard_input
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect, send_request
-from tui.cli.options import add_address
-from tui.cli.output import ignore_broken_pipe, show, warn
+from tui.cli.options import add_address_argument
+from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands
 from tui.terminal import strip_control_bytes
 
@@ -57,22 +58,24 @@ RETRY_DELAY_S: Final = 0.5
 """Seconds to wait before rechecking an apparent duplicate room, which might only have moved."""
 
 
-def add(commands: Commands) -> None:
+def add_room_commands(commands: Commands) -> None:
     command = commands.add(
-        "rooms", rooms, "List the rooms (named, stateful actors) and the nodes that run them"
+        "rooms",
+        rooms_command,
+        "List the rooms (named, stateful actors) and the nodes that run them",
     )
-    add_address(command, json=True)
+    add_address_argument(command, json=True)
     command.add_argument(
         "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
     )
     command.epilog = ROOMS_END
 
     command = commands.add(
-        "room", room, "Open or close a room (a named, stateful actor), or send it a message"
+        "room", room_command, "Open or close a room (a named, stateful actor), or send it a message"
     )
     command.formatter_class = argparse.RawDescriptionHelpFormatter
     command.epilog = ROOM_ENDS
-    add_address(command)
+    add_address_argument(command)
     add = command.add_argument
     add("name", type=parse_room_name, metavar="NAME", help="Name of the room")
     add(
@@ -103,38 +106,40 @@ def add(commands: Commands) -> None:
     command.add_flag("--json", "Print the reply and the name of the room's node as JSON")
 
 
-def rooms(args: argparse.Namespace) -> int:
+def rooms_command(args: argparse.Namespace) -> ExitStatus:
     import time
 
     from tui.cli.text.json_text import to_json
+    from tui.cli.text.rooms import build_rooms_report as rooms_report
     from tui.cli.text.rooms import explain_missing_rooms, find_duplicate_rooms, rooms_text
-    from tui.cli.text.rooms import rooms as rooms_report
 
-    listing = _fetch_rooms(args.address)
+    listing = _fetch_room_listing(args.address)
     doubled = find_duplicate_rooms(listing)
     if doubled:
         time.sleep(RETRY_DELAY_S)
-        listing = _fetch_rooms(args.address)
+        listing = _fetch_room_listing(args.address)
         before, doubled = doubled, find_duplicate_rooms(listing)
         doubled = [name for name in doubled if name in before]
-    report = rooms_report(listing, doubled=doubled, node=args.node)
+    report = rooms_report(listing, known_duplicates=doubled, node=args.node)
     if args.node and (reason := explain_missing_rooms(listing, args.node)):
         is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
         raise CommandError(reason, EXIT_FAILURE if is_member else EXIT_USAGE)
-    show(to_json(report) if args.json else rooms_text(report))
+    print_result(to_json(report) if args.json else rooms_text(report))
     return EXIT_OK if report.fine else EXIT_FAILURE
 
 
-def _fetch_rooms(address: str) -> Any:
-    from tui.cli.text.rooms import read_rooms
+def _fetch_room_listing(address: str) -> Any:
+    from tui.cli.text.rooms import parse_room_listing
 
-    listing = read_rooms(send_request(address, "GET", "/rooms", timeout_s=CALL_TIMEOUT_S)[2])
+    listing = parse_room_listing(
+        send_request(address, "GET", "/rooms", timeout_s=CALL_TIMEOUT_S)[2]
+    )
     if listing is None:
         raise NotANodeError(address)
     return listing
 
 
-def room(args: argparse.Namespace) -> int:
+def room_command(args: argparse.Namespace) -> ExitStatus:
     """Send a request to a room. Print the reply on standard output and the room's node on standard
     error.
     """
@@ -145,12 +150,12 @@ def room(args: argparse.Namespace) -> int:
     act, message = _parse_action_and_message(args)
     with connect(args.address, CALL_TIMEOUT_S) as client:
         try:
-            result = _send(client, args, act, message)
+            result = _send_room_request(client, args, act, message)
         except RequestError as error:
             if error.response is None or error.status not in CLOSED or error.kind == "protocol":
                 raise
             if args.json:
-                show(
+                print_result(
                     reply_json(RoomReply(args.name, act, error.status, "", "", error.response.body))
                 )
             raise CommandError(f"{error.code}: {error.detail}", EXIT_FAILURE, "rejected") from None
@@ -158,7 +163,7 @@ def room(args: argparse.Namespace) -> int:
     token = result.response.header(ROOM_TOKEN_HEADER)
     report = RoomReply(args.name, act, status, result.node, token, body)
     if args.json:
-        return show(reply_json(report))
+        return print_result(reply_json(report))
     if act == "call":
         reply = strip_control_bytes(body) if sys.stdout.isatty() else body
         with ignore_broken_pipe():
@@ -186,7 +191,9 @@ def _parse_action_and_message(args: argparse.Namespace) -> tuple[str, bytes]:
     return act, read_standard_input() if message == "-" else os.fsencode(message)
 
 
-def _send(client: Client, args: argparse.Namespace, action: str, message: bytes) -> RoomResult:
+def _send_room_request(
+    client: Client, args: argparse.Namespace, action: str, message: bytes
+) -> RoomResult:
     if action == "open":
         return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
     if action == "close":

@@ -6,6 +6,7 @@ import argparse
 import os
 from collections.abc import Callable
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_milliseconds, parse_node_count
 from tui.cli.errors import EXIT_FAILURE, CommandError, exit_on_error
 from tui.cli.options import (
@@ -19,21 +20,23 @@ from tui.cli.options import (
     add_serve_options,
     appearance_from_args,
     create_browser_page,
+    make_line_printer,
     open_log,
-    print_and_log,
     replicas_from_args,
     serve_errors_as_command_errors,
 )
 from tui.cli.output import print_streaming_line, warn
 from tui.cli.parser import Commands, Parser, run_async
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 NODES_HELP = "Number of nodes, from 1 to 30 (default: 5)"
 
 
-def add(commands: Commands) -> None:
+def add_launch_commands(commands: Commands) -> None:
     parser = commands.add(
-        "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
+        "demo",
+        demo_command,
+        "Run a demo cluster in the dashboard and inject faults from the keyboard",
     )
     parser.add_argument("--nodes", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
     _add_cluster_options(parser)
@@ -50,7 +53,7 @@ def add(commands: Commands) -> None:
     add_log_option(parser)
 
     parser = commands.add(
-        "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
+        "up", up_command, "Start a local cluster without the dashboard, and run it until Ctrl-C"
     )
     add = parser.add_argument
     add("nodes", nargs="?", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
@@ -80,7 +83,7 @@ def add(commands: Commands) -> None:
     )
     add_log_option(parser)
 
-    parser = commands.add("node", node, "Run a single node in the foreground")
+    parser = commands.add("node", node_command, "Run a single node in the foreground")
     # The defaults of a node are slow to import.
     if {"node", "completion"} & set(commands.called[:2]):
         from cluster.runtime.options import add_arguments
@@ -101,7 +104,7 @@ def _add_cluster_options(parser: Parser) -> None:
     add_replicas_option(parser)
 
 
-def demo(args: argparse.Namespace) -> int:
+def demo_command(args: argparse.Namespace) -> ExitStatus:
     """Run the demo in the dashboard. With `--plain`, print lines of text instead. Text is also the
     fallback if there is no terminal and `--serve` wasn't given.
     """
@@ -120,15 +123,17 @@ def demo(args: argparse.Namespace) -> int:
     log = open_log(args)
     with exit_on_error(EXIT_FAILURE, LabError):
         page = create_browser_page(args, "demo", allow_faults=True)
-        if page is None and (args.plain or not can_draw()):
-            from tui.cli.commands.plain import follow_demo
+        if page is None and (args.plain or not is_ansi_terminal()):
+            from tui.cli.commands.plain import run_text_demo
 
             is_timed = args.lasting is not None
             return run_async(
-                follow_demo(options, print_and_log(log, ignore_closed_pipe=is_timed), args.lasting)
+                run_text_demo(
+                    options, make_line_printer(log, ignore_closed_pipe=is_timed), args.lasting
+                )
             )
         # Fork before Textual is imported, so that the nodes don't inherit it.
-        server = new_fork_server(inherit_modules=True) if can_draw() else None
+        server = new_fork_server(inherit_modules=True) if is_ansi_terminal() else None
         appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
         from tui.dashboard.options import LessonList
@@ -142,8 +147,8 @@ def demo(args: argparse.Namespace) -> int:
                     args.lasting,
                     page,
                     appearance,
-                    on_view=log.observe if log else None,
-                    tutorial=tutorial is not None,
+                    on_view=log.log_new_events if log else None,
+                    offer_tutorial=tutorial is not None,
                     lesson_list=lesson_list,
                     server=server,
                 )
@@ -156,12 +161,12 @@ def fresh_seed() -> int:
     return int.from_bytes(os.urandom(3), "big")
 
 
-def up(args: argparse.Namespace) -> int:
+def up_command(args: argparse.Namespace) -> ExitStatus:
     """Start a local cluster, and run it until it is interrupted."""
     from cluster.lab.demo import UpCommand, UpOptions
     from cluster.lab.lab_facts import LabError
     from cluster.runtime.clock import now
-    from cluster.runtime.node_log import BoundedLogFile, log_line
+    from cluster.runtime.node_log import BoundedLogFile, format_log_line
 
     options = UpOptions(
         nodes=args.nodes,
@@ -181,7 +186,7 @@ def up(args: argparse.Namespace) -> int:
 
     def write_log(message: str) -> None:
         if file is not None:
-            file.write(log_line(now(), "up", message))
+            file.write(format_log_line(now(), "up", message))
 
     def report(message: str) -> None:
         warn(message)
@@ -196,7 +201,7 @@ def up(args: argparse.Namespace) -> int:
         write_log("stopped all nodes and exited")
 
 
-def node(args: argparse.Namespace) -> int:
+def node_command(args: argparse.Namespace) -> ExitStatus:
     """Run one node in the foreground, like `python -m cluster`."""
     from cluster.__main__ import run_node
     from cluster.runtime.options import options_from_args
@@ -211,7 +216,7 @@ WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counte
 
 def add_maelstrom_command(commands: Commands) -> None:
     parser = commands.add(
-        "maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness"
+        "maelstrom", maelstrom_command, "Run a node under Jepsen's Maelstrom test harness"
     )
     parser.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
     parser.add_argument(
@@ -229,7 +234,7 @@ def add_maelstrom_command(commands: Commands) -> None:
     )
 
 
-def maelstrom(args: argparse.Namespace) -> int:
+def maelstrom_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.runtime.maelstrom.stdio import serve
 
     return serve(args.workload, flush_ms=args.flush, follow_topology=args.topology == "given")

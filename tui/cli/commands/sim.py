@@ -9,10 +9,11 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import (
     parse_output_directory,
+    parse_output_file,
     parse_whole_number,
-    writable_file,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.options import (
@@ -31,11 +32,11 @@ from tui.cli.options import (
 from tui.cli.output import warn
 from tui.cli.parser import Commands, Parser
 from tui.names import TABS_BY_NAME
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive.links import Link
-    from cluster.sim.trial import TrialOrder
+    from cluster.sim.interactive.links import ReplayLink
+    from cluster.sim.trial import TrialSpec
 
 SCHEDULES: Final = (
     "calm",
@@ -59,7 +60,7 @@ SCHEDULES: Final = (
     "hangs",
     "voters",
 )
-"""Copy of `cluster.sim.options.FaultsName`, which is too slow to import for `--help`."""
+"""Copy of `cluster.sim.options.FaultProfile`, which is too slow to import for `--help`."""
 NODES: Final = (3, 1_000)
 ROOMS_MAX: Final = 1_000
 NODES_SHOWN: Final = 5
@@ -78,9 +79,9 @@ removed), forget (state is lost after a network partition or a node failure), st
 synchronizing after many crashes) and twins (two copies of a process keep running after a network partition)."""
 
 
-def add(commands: Commands) -> None:
+def add_sim_command(commands: Commands) -> None:
     command = commands.add(
-        "sim", sim, "Run a simulated cluster in the dashboard, or test it under faults"
+        "sim", sim_command, "Run a simulated cluster in the dashboard, or test it under faults"
     )
     command.epilog = ENDS
     add = command.add_argument
@@ -157,7 +158,7 @@ def add(commands: Commands) -> None:
         "--episodes",
         "--only",
         dest="only",
-        type=parse_episode_numbers,
+        type=parse_fault_numbers,
         metavar="I,J",
         help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
     )
@@ -179,7 +180,7 @@ def add(commands: Commands) -> None:
 
 def _add_output_file_options(command: Parser) -> None:
     for name, type_, metavar, text in (
-        ("--history", writable_file, "FILE", "Write the history of client operations to FILE"),
+        ("--history", parse_output_file, "FILE", "Write the history of client operations to FILE"),
         (
             "--elle",
             parse_output_directory,
@@ -188,7 +189,7 @@ def _add_output_file_options(command: Parser) -> None:
         ),
         (
             "--shiviz",
-            writable_file,
+            parse_output_file,
             "FILE",
             "Write the messages between nodes to FILE, in ShiViz log format",
         ),
@@ -251,7 +252,7 @@ def parse_worker_count(text: str) -> int:
     return parse_whole_number(text, 1, 256, "number of processes", "between 1 and 256")
 
 
-def parse_episode_numbers(text: str) -> tuple[int, ...]:
+def parse_fault_numbers(text: str) -> tuple[int, ...]:
     """Parse a comma-separated list of numbers that select a simulation's fault episodes. `none`
     gives an empty tuple.
     """
@@ -264,8 +265,8 @@ def parse_episode_numbers(text: str) -> tuple[int, ...]:
     return tuple(int(part) for part in text.split(","))
 
 
-def sim(args: argparse.Namespace) -> int:
-    link = _read_link(args)
+def sim_command(args: argparse.Namespace) -> ExitStatus:
+    link = _parse_share_link(args)
     if not args.check:
         return watch_or_record_simulation(args, link)
     if args.record is not None or args.do is not None or args.architecture is not None:
@@ -281,30 +282,30 @@ def sim(args: argparse.Namespace) -> int:
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(message, EXIT_USAGE)
-    from tui.cli.commands.sim_check import TrialOutput, check_seed, check_seeds
+    from tui.cli.commands.sim_check import TrialOutput, all_seeds_pass, seed_passes
 
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:
         orders = [_build_trial_spec(args, seed) for seed in args.seeds]
-        passed = check_seeds(output, orders, jobs=args.jobs, check_determinism=not args.once)
+        passed = all_seeds_pass(output, orders, jobs=args.jobs, check_determinism=not args.once)
         return EXIT_OK if passed else EXIT_FAILURE
     from tui.cli.commands.run import fresh_seed
 
     order = _build_trial_spec(args, args.seed if args.seed is not None else fresh_seed())
-    passed = check_seed(
+    passed = seed_passes(
         output, order, check_determinism=not args.once, shrink=not args.no_shrink, files=files
     )
     return EXIT_OK if passed else EXIT_FAILURE
 
 
-def _read_link(args: argparse.Namespace) -> Link | None:
+def _parse_share_link(args: argparse.Namespace) -> ReplayLink | None:
     if getattr(args, "link", None) is None:
         return None
     from cluster.sim.interactive.links import (
         MAY_DIFFER,
         LinkError,
-        link_notice,
         parse_link,
+        replay_notice_text,
         simulator_fingerprint,
     )
 
@@ -319,12 +320,14 @@ def _read_link(args: argparse.Namespace) -> Link | None:
     if link.lesson:
         message = f"sim cannot open a link to a lesson. Run `{args.prog} learn --list` to see the lessons."
         raise CommandError(message, EXIT_USAGE)
-    if link_notice(link, simulator_fingerprint()) is MAY_DIFFER:
+    if replay_notice_text(link, simulator_fingerprint()) is MAY_DIFFER:
         warn(MAY_DIFFER)  # In the dashboard, another notice can replace this one at once.
     return link
 
 
-def watch_or_record_simulation(args: argparse.Namespace, link: Link | None = None) -> int:
+def watch_or_record_simulation(
+    args: argparse.Namespace, link: ReplayLink | None = None
+) -> ExitStatus:
     is_check = args.seeds is not None or args.only is not None or args.json
     if is_check or any((args.history, args.elle, args.shiviz)):
         raise CommandError(
@@ -337,7 +340,7 @@ def watch_or_record_simulation(args: argparse.Namespace, link: Link | None = Non
     if recorded is not None and args.serve is not None:
         raise CommandError("--record cannot be used with --serve", EXIT_USAGE)
     page = create_browser_page(args, "sim", allow_faults=True, simulated=True)
-    if recorded is None and page is None and not can_draw():
+    if recorded is None and page is None and not is_ansi_terminal():
         message = (
             "the dashboard requires a terminal. To run without one, use --record FILE.rec or "
             "--check."
@@ -362,18 +365,18 @@ def watch_or_record_simulation(args: argparse.Namespace, link: Link | None = Non
         replicas=replicas_from_args(args, nodes) or 3,
     )
     if recorded is not None:
-        from tui.cli.commands.sim_recording import planned_faults, record_simulation
+        from tui.cli.commands.sim_recording import parse_fault_plan, record_simulation
 
         return record_simulation(
-            setup, recorded, lasting_us, planned_faults(args.do, lasting_us), args.prog
+            setup, recorded, lasting_us, parse_fault_plan(args.do, lasting_us), args.prog
         )
     with exit_on_error(EXIT_FAILURE, SimError), serve_errors_as_command_errors():
         setup = setup if link is None else link.setup
         return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
 
 
-def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialOrder:
-    from cluster.sim.trial import TrialOrder as Order
+def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialSpec:
+    from cluster.sim.trial import TrialSpec as Order
 
     lasting_us = int((args.lasting or 60.0) * 1_000_000)
     return Order(seed, args.faults, lasting_us, args.nodes, args.only, args.rooms)

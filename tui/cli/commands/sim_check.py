@@ -20,35 +20,35 @@ from msgspec.structs import replace
 from cluster.analysis.exports import export_elle_files, format_shiviz_log
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent
-from cluster.sim.clients.keys import history_rows, jepsen_history
-from cluster.sim.options import REPORTED_FAILURE_NODES, WorldOptions
+from cluster.sim.clients.keys import jepsen_history, jepsen_rows
+from cluster.sim.options import REPORTED_FAILURE_NODES, SimOptions
 from cluster.sim.schedules import generate_faults
 from cluster.sim.trial import (
     HASH_SEEDS,
-    Result,
-    Shrink,
-    Sweep,
+    FailureShrinker,
+    SeedSweep,
+    TracedResult,
     Trial,
-    TrialAnswer,
-    TrialOrder,
+    TrialResult,
+    TrialSpec,
     execute_trial_order,
     first_difference,
-    options_of,
+    options_from_spec,
     start_trial_worker,
 )
 from tui.cli.commands.sim import OutputFiles
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
-from tui.cli.output import show, warn
+from tui.cli.output import print_result, warn
 from tui.cli.text.sim_check import (
     failure_reason,
+    format_failure_trace,
     format_run_difference,
     reproduction_command,
+    sim_result_json,
     summary_line,
-    trace_lines,
-    trial_document,
 )
 from tui.dashboard.saving import overwrite_text_file
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 TRACED_PER_S: Final = 20
 """Maximum number of messages per second that each node traces. More would make the diagram
@@ -65,7 +65,7 @@ def _write_text_file(file: Path, text: str) -> None:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
 
 
-def write_elle_histories(folder: str, simulation: Trial) -> list[str]:
+def export_elle_and_describe(folder: str, simulation: Trial) -> list[str]:
     """Export a simulation's operations for the elle-cli consistency checker, with one file per
     model. Return lines of text that describe the files.
     """
@@ -88,7 +88,7 @@ def write_elle_histories(folder: str, simulation: Trial) -> list[str]:
     ]
 
 
-def write_shiviz_trace(path: str, options: WorldOptions) -> list[str]:
+def export_shiviz_and_describe(path: str, options: SimOptions) -> list[str]:
     """Write the messages of a simulation as a ShiViz log, and return the lines that describe the
     file.
 
@@ -123,20 +123,20 @@ class TrialOutput:
         self.json = json
         self.prog = prog
         self._last_progress_at = time.monotonic()
-        self._is_terminal = can_draw(sys.stderr)
+        self._is_terminal = is_ansi_terminal(sys.stderr)
         self._is_progress_visible = False
 
     def print_lines(self, *lines: str) -> None:
         self._clear_progress()
         for line in lines:
-            (warn if self.json else show)(line)
+            (warn if self.json else print_result)(line)
 
     def print_json(self, document: dict[str, Any]) -> None:
         self._clear_progress()
         if self.json:
-            show(json.dumps(document, indent=2))
+            print_result(json.dumps(document, indent=2))
 
-    def progress(self, line: str) -> None:
+    def print_progress(self, line: str) -> None:
         """Print a progress line, unless the previous one was printed too recently."""
         now = time.monotonic()
         if now - self._last_progress_at < (
@@ -159,17 +159,17 @@ class TrialOutput:
 # --- A single seed -------------------------------------------------------------------------------
 
 
-def check_seed(
+def seed_passes(
     output: TrialOutput,
-    spec: TrialOrder,
+    spec: TrialSpec,
     *,
     check_determinism: bool,
     shrink: bool,
     files: OutputFiles,
 ) -> bool:
     """Simulate one seed and check its invariants. Return whether all checks passed."""
-    options = options_of(spec)
-    _check_episode_numbers(options)
+    options = options_from_spec(spec)
+    _validate_fault_numbers(options)
     output.print_lines(*options.format_lines(), f"{len(generate_faults(options))} fault episodes")
     worker = start_trial_worker(HASH_SEEDS[0]) if check_determinism else None
     try:
@@ -179,17 +179,19 @@ def check_seed(
         simulation = Trial(options)
 
         def progress(done: int, total: int, messages: int) -> None:
-            output.progress(f"{done / SECOND:.0f} of {total / SECOND:g} s, {messages:,} messages")
+            output.print_progress(
+                f"{done / SECOND:.0f} of {total / SECOND:g} s, {messages:,} messages"
+            )
 
         result = simulation.run(progress)
         took_s = time.monotonic() - started_at
         if files.history:
-            lines = (json.dumps(row) + "\n" for row in history_rows(simulation.history))
+            lines = (json.dumps(row) + "\n" for row in jepsen_rows(simulation.history))
             _write_text_file(Path(files.history), "".join(lines))
-        local_result = TrialAnswer(result, tuple(simulation.world.marks))
+        local_result = TracedResult(result, tuple(simulation.world.marks))
         difference = None
         if worker is not None:
-            output.progress("repeating the seed in another process")
+            output.print_progress("repeating the seed in another process")
             difference = first_difference(
                 spec, local_result, worker.receive(), (execute_trial_order, worker.request)
             )
@@ -198,21 +200,21 @@ def check_seed(
             worker.stop()
     output.print_lines(summary_line(result, took_s))
     if files.elle:
-        output.print_lines(*write_elle_histories(files.elle, simulation))
+        output.print_lines(*export_elle_and_describe(files.elle, simulation))
     if files.shiviz:
-        output.print_lines(*write_shiviz_trace(files.shiviz, options))
+        output.print_lines(*export_shiviz_and_describe(files.shiviz, options))
     if difference is not None:
         output.print_lines(
             *format_run_difference(difference, reproduction_command(output.prog, spec))
         )
     shortest = (spec, result)
     if result.broken is not None:
-        shortest = _report_failure(output, spec, result, shrink=shrink)
-    output.print_json(trial_document(output.prog, result, took_s, difference, shortest))
+        shortest = _shrink_and_report(output, spec, result, shrink=shrink)
+    output.print_json(sim_result_json(output.prog, result, took_s, difference, shortest))
     return result.broken is None and difference is None
 
 
-def _check_episode_numbers(options: WorldOptions) -> None:
+def _validate_fault_numbers(options: SimOptions) -> None:
     """Raise an error if the user selected a fault episode that doesn't exist. Otherwise, the
     simulation would pass without injecting the intended faults.
     """
@@ -233,27 +235,31 @@ def _check_episode_numbers(options: WorldOptions) -> None:
 # --- Invariant violations ------------------------------------------------------------------------
 
 
-def _report_failure(
-    output: TrialOutput, spec: TrialOrder, result: Result, *, shrink: bool
-) -> tuple[TrialOrder, Result]:
+def _shrink_and_report(
+    output: TrialOutput, spec: TrialSpec, result: TrialResult, *, shrink: bool
+) -> tuple[TrialSpec, TrialResult]:
     broken = result.broken
     assert broken is not None
     output.print_lines("", f"invariant violated ({broken.check}): {broken.message}")
     if shrink:
 
-        def on_better(tries: int, best: Result) -> None:
+        def on_better(tries: int, best: TrialResult) -> None:
             span = best.options.duration_us / SECOND
-            output.progress(
+            output.print_progress(
                 f"shrinking: {tries} attempts, best so far has {len(best.episodes)} "
                 f"episodes in {span:g} s"
             )
 
-        search = Shrink(spec, result, lambda tried: execute_trial_order(tried).result, on_better)
-        spec, result = search.search()
+        search = FailureShrinker(
+            spec, result, lambda tried: execute_trial_order(tried).result, on_better
+        )
+        spec, result = search.find_smallest_failure()
         spec = replace(spec, nodes=result.options.nodes, rooms=result.options.rooms.count)
         output.print_lines("", f"shortest failing run found in {search.tries} attempts:")
     output.print_lines(
-        *trace_lines(result), "", f"to reproduce: {reproduction_command(output.prog, spec)}"
+        *format_failure_trace(result),
+        "",
+        f"to reproduce: {reproduction_command(output.prog, spec)}",
     )
     return spec, result
 
@@ -261,8 +267,8 @@ def _report_failure(
 # --- Multiple seeds ------------------------------------------------------------------------------
 
 
-def check_seeds(
-    output: TrialOutput, specs: list[TrialOrder], *, jobs: int, check_determinism: bool
+def all_seeds_pass(
+    output: TrialOutput, specs: list[TrialSpec], *, jobs: int, check_determinism: bool
 ) -> bool:
     """Simulate many seeds, continuing after failures, and list the seeds that failed. Return
     whether all seeds passed.
@@ -284,7 +290,7 @@ def check_seeds(
         output.print_lines(
             f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes"
         )
-        with Sweep(count, twice=check_determinism) as workers:
+        with SeedSweep(count, check_determinism=check_determinism) as workers:
             for order, answer, difference in workers.run_all(specs):
                 done += 1
                 messages += answer.result.messages
@@ -293,7 +299,7 @@ def check_seeds(
                     command_line = reproduction_command(output.prog, order)
                     failures.append({"seed": order.seed, "why": reason, "command": command_line})
                     output.print_lines(f"seed {order.seed} failed ({reason})", f"  {command_line}")
-                output.progress(f"{done} of {len(specs)} seeds, {len(failures)} failed")
+                output.print_progress(f"{done} of {len(specs)} seeds, {len(failures)} failed")
     except KeyboardInterrupt:
         interrupted = True
     took_s = time.monotonic() - started_at

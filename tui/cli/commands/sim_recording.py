@@ -13,14 +13,15 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_seconds
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchResponse
+    from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup, SimResponse
     from cluster.sim.interactive.session import WatchSession
-    from cluster.values.faults import FaultOrder
+    from cluster.values.faults import FaultCommand
     from tui.recording.writer import Recorder
 
 BATCH_US: Final = 50_000
@@ -40,7 +41,9 @@ class PlannedFault(NamedTuple):
     text: str
 
 
-def planned_faults(fault_arguments: list[list[str]] | None, duration_us: int) -> list[PlannedFault]:
+def parse_fault_plan(
+    fault_arguments: list[list[str]] | None, duration_us: int
+) -> list[PlannedFault]:
     """Parse the arguments of each `--inject` option, such as `5 kill n3`, and sort the faults by
     time.
 
@@ -70,15 +73,15 @@ def planned_faults(fault_arguments: list[list[str]] | None, duration_us: int) ->
 
 def record_simulation(
     setup: Setup, path: Path, duration_us: int, planned: list[PlannedFault], prog: str
-) -> int:
+) -> ExitStatus:
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
     from cluster.sim.interactive.session import WatchSession as Session
     from cluster.sim.simulator import START
-    from tui.cli.commands.record import creation_error, format_progress, write_error
+    from tui.cli.commands.record import file_creation_error, file_write_error, format_progress
     from tui.recording.writer import Recorder as Writing
 
     faults = [
-        (planned_fault, _parse_fault(planned_fault, setup, planned)) for planned_fault in planned
+        (planned_fault, _to_sim_fault(planned_fault, setup, planned)) for planned_fault in planned
     ]
     if path.exists():
         raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
@@ -86,16 +89,16 @@ def record_simulation(
     try:
         recorder = Writing(path, "sim", START, "sim")
     except OSError as error:
-        raise creation_error(path, error) from None
+        raise file_creation_error(path, error) from None
     try:
         with recorder:
             simulation = _RecordedSimulation(session, recorder, START, START + duration_us)
             for planned_fault, fault in faults:
-                simulation.play(START + planned_fault.at_us)
+                simulation.run_until(START + planned_fault.at_us)
                 simulation.inject(planned_fault, fault)
-            simulation.play(START + duration_us)
+            simulation.run_until(START + duration_us)
     except OSError as error:
-        raise write_error(path, recorder, error, prog) from None
+        raise file_write_error(path, recorder, error, prog) from None
     except KeyboardInterrupt:
         if recorder.facts_written:
             summary = format_progress(recorder, recorder.view.at)
@@ -114,16 +117,22 @@ def record_simulation(
     return EXIT_OK
 
 
-def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
+def _to_sim_fault(
+    requested: PlannedFault, setup: Setup, all_faults: list[PlannedFault]
+) -> ManualFault:
     from cluster.sim.faults import node_names
     from cluster.sim.interactive.commands import ManualFault as Fault
 
-    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
-    order, arguments = parse_fault(requested, node_names(setup.nodes + added))
+    added = sum(
+        other.text.strip() == "add" for other in all_faults if other.at_us <= requested.at_us
+    )
+    order, arguments = parse_fault_and_args(requested, node_names(setup.nodes + added))
     return Fault(order, ",".join(arguments))
 
 
-def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrder, list[str]]:
+def parse_fault_and_args(
+    requested: PlannedFault, known_nodes: Iterable[str]
+) -> tuple[FaultCommand, list[str]]:
     """Parse a fault command with the syntax of the dashboard's command line, given the names of the
     nodes. Return its order and arguments. Raises `CommandError` if the command is not a valid fault.
     """
@@ -139,7 +148,7 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
     )
     from tui.view.model import ClusterView, NodeView
 
-    view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, names)})
+    view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, known_nodes)})
     try:
         match parse_command(requested.text, view, SCRIPTED_FAULTS):
             case InjectFault(order, nodes, amount):
@@ -157,22 +166,26 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
 
 
 class _RecordedSimulation:
-    def __init__(self, session: WatchSession, recorder: Recorder, begin: int, end: int) -> None:
+    def __init__(
+        self, session: WatchSession, recorder: Recorder, start_us: int, end_us: int
+    ) -> None:
         from tui.cli.progress import ProgressBar
 
-        self.now = begin
+        self.now = start_us
         """Current simulated time, in microseconds."""
         self._session = session
         self._recorder = recorder
-        self._begin, self._end = begin, end
+        self._begin, self._end = start_us, end_us
         self._bar = ProgressBar("s")
 
-    def play(self, until: int) -> None:
-        from cluster.sim.interactive.commands import Play
+    def run_until(self, time_us: int) -> None:
+        from cluster.sim.interactive.commands import AdvanceTime
 
         try:
-            while self.now < until:
-                self._run_and_record(Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US))
+            while self.now < time_us:
+                self._run_and_record(
+                    AdvanceTime(min(time_us, self.now + BATCH_US), BATCH_TIMEOUT_US)
+                )
                 done, total = self.now - self._begin, self._end - self._begin
                 self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")
         finally:
@@ -185,8 +198,8 @@ class _RecordedSimulation:
         else:
             say(f"{planned.at_us / 1e6:g} s  {response.message}")
 
-    def _run_and_record(self, command: Play | ManualFault) -> WatchResponse:
+    def _run_and_record(self, command: AdvanceTime | ManualFault) -> SimResponse:
         response = self._session.handle_command(command)
         self.now = response.now
-        self._recorder.observe(response.facts, response.now)
+        self._recorder.record_facts(response.facts, response.now)
         return response

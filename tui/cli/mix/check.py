@@ -9,13 +9,14 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.errors import ErrorText, ExitStatus
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.options import OTP_TICK_S
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.plan import Step
+from tui.cli.mix.plan import FaultStep
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.mix.timeline import (
     NAMES_SHOWN,
@@ -25,7 +26,7 @@ from tui.cli.mix.timeline import (
     TimelineEvent,
     describe_alarm,
 )
-from tui.cli.output import say, show, warn
+from tui.cli.output import print_result, say, warn
 from tui.cli.text.json_text import to_json
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import skipped_text
@@ -58,7 +59,7 @@ class CheckResult(Struct, frozen=True):
     not_taken_over: list[ProcessOutage] = []
 
 
-class Check:
+class FaultCheck:
     """One run of a series of faults."""
 
     def __init__(self, session: MixSession, timeout_s: float | None, *, as_json: bool) -> None:
@@ -69,31 +70,33 @@ class Check:
         self._busiest_first: list[NodeId] = []
         self._timeline = Timeline(self._on_event, clock.now())
 
-    async def watch(self) -> int:
+    async def print_timeline(self) -> ExitStatus:
         """Print the timeline without injecting faults, until the task is cancelled."""
         self._timeline.is_reporting = True
-        await self._follow()
+        await self._feed_timeline()
         return EXIT_OK
 
-    async def run(self, steps: Sequence[Step]) -> int:
+    async def run(self, steps: Sequence[FaultStep]) -> ExitStatus:
         """Run the steps, print the result and return the exit status."""
-        following = asyncio.create_task(self._follow())
+        following = asyncio.create_task(self._feed_timeline())
         injecting = asyncio.create_task(self._run_steps(steps))
         try:
             await asyncio.wait([following, injecting], return_when=asyncio.FIRST_COMPLETED)
             if following.done():
                 following.result()
-            result = self._result(injecting.result())
+            result = self._build_result(injecting.result())
         finally:
             following.cancel()
             injecting.cancel()
             await asyncio.wait([following, injecting])
-        show(to_json(result) if self._as_json else _result_lines(result))
+        print_result(to_json(result) if self._as_json else _result_lines(result))
         return EXIT_OK if result.passed else EXIT_FAILURE
 
-    async def _follow(self) -> None:
+    async def _feed_timeline(self) -> None:
         session, timeline = self._session, self._timeline
-        await session.follow(lambda facts: timeline.observe(facts, session.last_poll, clock.now()))
+        await session.stream_facts(
+            lambda facts: timeline.observe(facts, session.last_poll, clock.now())
+        )
 
     def _on_event(self, event: TimelineEvent) -> None:
         if self._as_json:
@@ -101,11 +104,11 @@ class Check:
         else:
             say(f"{event.second:6.1f} s  {event.text}")
 
-    async def _run_steps(self, steps: Sequence[Step]) -> str:
+    async def _run_steps(self, steps: Sequence[FaultStep]) -> ErrorText:
         """Return the reason for a failure, or an empty string."""
         timeline = self._timeline
-        if not await self._settles(max(self._timeout_s, SETTLE_TIMEOUT_S)):
-            reason = timeline.describe_obstacle()
+        if not await self._settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
+            reason = timeline.unsettled_reason()
             return (
                 f"The cluster did not settle after its start, so no fault was injected: {reason}."
             )
@@ -113,10 +116,10 @@ class Check:
         self._on_settled(timeline.began)
         for step in steps:
             await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
-            arguments = step.resolve_arguments(self._busiest_first)
+            arguments = step.target_nodes(self._busiest_first)
             command = " ".join((step.order, *arguments))
-            timeline.expect_current_processes(clock.now())
-            timeline.report("fault", f"Fault: {command}", clock.now())
+            timeline.record_expected_processes(clock.now())
+            timeline.emit_event("fault", f"Fault: {command}", clock.now())
             try:
                 await self._session.lab.inject(step.order, *arguments)
             except LabError as error:
@@ -125,37 +128,38 @@ class Check:
                 return f"`{command}` failed: {error}"
             await asyncio.sleep(step.hold_s)
             if step.settles:
-                await self._wait_for_detection()
-                if not await self._settles(self._timeout_s):
+                await self._wait_for_fault_detection()
+                if not await self._settles_within(self._timeout_s):
                     limit = f"{self._timeout_s:g} s of `{command}`"
-                    reason = timeline.describe_obstacle()
-                    if self._has_undetected_cut():
+                    reason = timeline.unsettled_reason()
+                    if self._has_undetected_link_cut():
                         reason = "a link is still cut"
                     return f"The cluster did not settle within {limit}: {reason}."
                 self._on_settled(clock.now())
         return ""
 
-    async def _wait_for_detection(self) -> None:
+    async def _wait_for_fault_detection(self) -> None:
         """Wait until the nodes can have detected the network faults that are still in effect."""
         lab = self._session.lab
-        if seconds := min(lab.network.silence_s, lab.beam.detection_s):
+        if seconds := min(lab.network.max_injected_delay_s, lab.beam.failure_detection_s):
             warn(f"A network fault is still in effect. Waiting {seconds:g} s for its detection…")
             await asyncio.sleep(seconds)
 
-    def _has_undetected_cut(self) -> bool:
+    def _has_undetected_link_cut(self) -> bool:
         """Return whether a node still relies on a cut link, as it does with a longer tick time."""
         return any(
-            opinion.state is MemberState.ALIVE and not self._session.lab.network.is_open(peer, name)
+            opinion.state is MemberState.ALIVE
+            and not self._session.lab.network.is_link_up(peer, name)
             for name, row in self._session.last_poll.rows.items()
             for peer, opinion in row.opinions.items()
         )
 
-    async def _settles(self, timeout_s: float) -> bool:
+    async def _settles_within(self, timeout_s: float) -> bool:
         """Wait for the cluster to settle. A quiet period that began before the timeout may finish."""
         self._timeline.quiet_since = clock.now()
         deadline = clock.now() + timeout_s * 1e6
         while not self._timeline.has_settled:
-            if self._has_undetected_cut():
+            if self._has_undetected_link_cut():
                 self._timeline.quiet_since = clock.now()
             if self._timeline.quiet_since > deadline:
                 return False
@@ -168,19 +172,19 @@ class Check:
         processes = self._timeline.view.observed.process_total
         nodes = counted(len(self._session.lab.nodes.names()), "node")
         text = f"Settled: {nodes}, {counted(processes, ':global or Horde name')}."
-        self._timeline.report("settled", text, now)
+        self._timeline.emit_event("settled", text, now)
 
-    def _result(self, error: str) -> CheckResult:
+    def _build_result(self, error: str) -> CheckResult:
         timeline = self._timeline
         return CheckResult(
             not error,
             error,
             [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms],
-            timeline.missing,
+            timeline.missing_processes,
             list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
             self._session.lab.beam.tick_s or OTP_TICK_S,
             self._events,
-            timeline.checked_names,
+            timeline.checked_name_count,
             list(timeline.outages.values()),
         )
 

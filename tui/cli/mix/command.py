@@ -5,15 +5,16 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_node_count, parse_seconds
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options
 from tui.cli.parser import Commands, run_async
 
 
-def add(commands: Commands) -> None:
+def add_mix_command(commands: Commands) -> None:
     parser = commands.add(
-        "mix", mix, "Run your Elixir project as a local cluster, and inject faults into it"
+        "mix", mix_command, "Run your Elixir project as a local cluster, and inject faults into it"
     )
     add = parser.add_argument
     add("project", nargs="?", type=Path, default=Path(), metavar="DIR",
@@ -38,7 +39,7 @@ def add(commands: Commands) -> None:
     add_appearance_options(parser)
 
 
-def mix(args: argparse.Namespace) -> int:
+def mix_command(args: argparse.Namespace) -> ExitStatus:
     for option in ("inject", "timeout", "json"):
         if getattr(args, option) and not args.check:
             raise CommandError(f"--{option} requires --check", EXIT_USAGE)

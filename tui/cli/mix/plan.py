@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from cluster.lab.beam.cluster import UNSUPPORTED, unsupported_fault_message
 from cluster.lab.beam.options import BeamOptions
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
-from tui.cli.commands.sim_recording import parse_fault, planned_faults
+from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
 from tui.cli.errors import EXIT_USAGE, CommandError
 
 REACTION_S: Final = 5.0
@@ -22,8 +22,8 @@ repetition in a step stands for the next busiest node.
 """
 
 
-class Step(NamedTuple):
-    order: FaultOrder
+class FaultStep(NamedTuple):
+    order: FaultCommand
     arguments: tuple[NodeId, ...] = ()
     at_s: float = 0.0
     """The earliest time of the step, in seconds since the cluster first settled."""
@@ -32,13 +32,13 @@ class Step(NamedTuple):
     settles: bool = False
     """Whether the cluster must settle after the step."""
 
-    def resolve_arguments(self, busiest_first: Sequence[NodeId]) -> list[NodeId]:
+    def target_nodes(self, busiest_first: Sequence[NodeId]) -> list[NodeId]:
         """Return the arguments with a node in the place of each `BUSIEST`."""
         nodes = iter(busiest_first)
         return [next(nodes) if each == BUSIEST else each for each in self.arguments]
 
 
-def standard_series(options: BeamOptions) -> list[Step]:
+def default_fault_steps(options: BeamOptions) -> list[FaultStep]:
     """Return a kill, a rolling restart, a split and a pause. The cluster must settle after each.
 
     The pause is last, because `global` itself sometimes doesn't recover from it.
@@ -46,16 +46,23 @@ def standard_series(options: BeamOptions) -> list[Step]:
     names = [options.node_name(number + 1) for number in range(options.nodes)]
     if len(names) < 2:
         raise CommandError("the standard series needs at least 2 nodes; use --inject", EXIT_USAGE)
-    silent_s = options.detection_s + REACTION_S
+    silent_s = options.failure_detection_s + REACTION_S
     busiest, minority = (BUSIEST,), (BUSIEST,) * max(1, (len(names) - 1) // 2)
-    steps = [Step("kill", busiest, hold_s=REACTION_S), Step("start", busiest, settles=True)]
+    steps = [
+        FaultStep("kill", busiest, hold_s=REACTION_S),
+        FaultStep("start", busiest, settles=True),
+    ]
     for name in names:
-        steps += [Step("leave", (name,)), Step("start", (name,), settles=True)]
-    steps += [Step("partition", minority, hold_s=silent_s), Step("heal", settles=True)]
-    return [*steps, Step("pause", busiest, hold_s=silent_s), Step("resume", busiest, settles=True)]
+        steps += [FaultStep("leave", (name,)), FaultStep("start", (name,), settles=True)]
+    steps += [FaultStep("partition", minority, hold_s=silent_s), FaultStep("heal", settles=True)]
+    return [
+        *steps,
+        FaultStep("pause", busiest, hold_s=silent_s),
+        FaultStep("resume", busiest, settles=True),
+    ]
 
 
-def requested_steps(arguments: list[list[str]], options: BeamOptions) -> list[Step]:
+def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> list[FaultStep]:
     """Parse the `--inject` options. `nK` is the node with the number K, unless a node has that name."""
     names = [options.node_name(number + 1) for number in range(options.nodes)]
 
@@ -63,13 +70,13 @@ def requested_steps(arguments: list[list[str]], options: BeamOptions) -> list[St
         is_taken = any(name.startswith(f"{match[0]}@") for name in names)
         return match[0] if is_taken or int(match[1]) > len(names) else names[int(match[1]) - 1]
 
-    steps: list[Step] = []
-    for planned in planned_faults(arguments, sys.maxsize):
+    steps: list[FaultStep] = []
+    for planned in parse_fault_plan(inject_args, sys.maxsize):
         text = re.sub(r"(?<![\w@.-])n([1-9][0-9]?)(?![\w@])", full_name, planned.text)
-        order, words = parse_fault(planned._replace(text=text), names)
+        order, words = parse_fault_and_args(planned._replace(text=text), names)
         if order in UNSUPPORTED:
             raise CommandError(f"--inject: {unsupported_fault_message(order)}", EXIT_USAGE)
         if order == "add":
             names.append(options.node_name(len(names) + 1))
-        steps.append(Step(order, tuple(map(NodeId, words)), planned.at_us / 1e6))
+        steps.append(FaultStep(order, tuple(map(NodeId, words)), planned.at_us / 1e6))
     return [*steps[:-1], steps[-1]._replace(settles=True)]

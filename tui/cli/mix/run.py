@@ -8,27 +8,28 @@ from collections.abc import Coroutine, Generator
 from contextlib import contextmanager
 from pathlib import Path
 
+from cluster.errors import ExitStatus
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.logs import read_tail
 from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, BeamOptions
 from cluster.lab.demo import listen_for_stop_signals
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
-from tui.cli.commands.record import creation_error, write_error
+from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
-from tui.cli.mix.check import Check, CheckResult
-from tui.cli.mix.plan import Step, requested_steps, standard_series
+from tui.cli.mix.check import CheckResult, FaultCheck
+from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
-from tui.cli.output import show, warn
+from tui.cli.output import print_result, warn
 from tui.cli.text.json_text import to_json
 from tui.draw.themes import AppearanceOptions
 from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
-from tui.terminal import can_draw
+from tui.terminal import is_ansi_terminal
 
 
-async def run_project(args: argparse.Namespace) -> int:
+async def run_project(args: argparse.Namespace) -> ExitStatus:
     names = tuple(name.strip() for name in args.names.split(",")) if args.names else ()
     options = BeamOptions(
         args.project.absolute(),
@@ -42,15 +43,17 @@ async def run_project(args: argparse.Namespace) -> int:
         steps = []
         if args.check:
             steps = (
-                requested_steps(args.inject, options) if args.inject else standard_series(options)
+                parse_fault_steps(args.inject, options)
+                if args.inject
+                else default_fault_steps(options)
             )
         appearance = appearance_from_args(args)
-        with _recording(session, args.record):
+        with _record_session(session, args.record):
             pass  # Reject a bad path now, but leave no empty file if the start is killed.
         try:
-            if await _unless_stopped(session.start()) == INTERRUPTED:
+            if await _run_until_signal(session.start()) == INTERRUPTED:
                 return INTERRUPTED
-            with _recording(session, args.record):
+            with _record_session(session, args.record):
                 return await _run_session(session, args, steps, appearance)
         finally:
             with listen_for_stop_signals():  # A second Ctrl-C must not interrupt the cleanup.
@@ -61,36 +64,39 @@ async def run_project(args: argparse.Namespace) -> int:
         is_usage = error.kind in ("bad-name", "bad-node-count", "bad-port", "no-project")
         if args.json:
             tick_s = options.tick_s or OTP_TICK_S
-            show(to_json(CheckResult(False, str(error), [], [], [], tick_s, [])))
+            print_result(to_json(CheckResult(False, str(error), [], [], [], tick_s, [])))
         raise CommandError(str(error), EXIT_USAGE if is_usage else EXIT_FAILURE) from None
 
 
 async def _run_session(
-    session: MixSession, args: argparse.Namespace, steps: list[Step], appearance: AppearanceOptions
-) -> int:
+    session: MixSession,
+    args: argparse.Namespace,
+    steps: list[FaultStep],
+    appearance: AppearanceOptions,
+) -> ExitStatus:
     options = session.lab.beam
     note = f"net_ticktime is {OTP_TICK_S} s, so the nodes need about a minute to notice a split."
     if options.tick_s:
         note = f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
-    if args.check or not can_draw():
+    if args.check or not is_ansi_terminal():
         warn(note)
-        check = Check(session, args.timeout, as_json=args.json)
+        check = FaultCheck(session, args.timeout, as_json=args.json)
         if not args.check:
             warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")
-        return await _unless_stopped(check.run(steps) if args.check else check.watch())
-    from tui.app import run_started_cluster
+        return await _run_until_signal(check.run(steps) if args.check else check.print_timeline())
+    from tui.app import run_cluster_dashboard
     from tui.dashboard.options import DashboardOptions
 
     dashboard = DashboardOptions(
         title=f"tick {options.tick_s or OTP_TICK_S} s",
         greeting=note,
         appearance=appearance,
-        read_log=lambda name: read_tail(session.lab.log_of(name)),
+        read_log=lambda name: read_tail(session.lab.log_path(name)),
     )
-    return await run_started_cluster(session, session.lab, dashboard)
+    return await run_cluster_dashboard(session, session.lab, dashboard)
 
 
-async def _unless_stopped(work: Coroutine[None, None, int | None]) -> int:
+async def _run_until_signal(work: Coroutine[None, None, int | None]) -> ExitStatus:
     """Return the exit status of `work`, or cancel it on Ctrl-C, SIGTERM or SIGHUP."""
     with listen_for_stop_signals() as stopping:
         working, stopped = asyncio.create_task(work), asyncio.create_task(stopping.wait())
@@ -102,7 +108,7 @@ async def _unless_stopped(work: Coroutine[None, None, int | None]) -> int:
 
 
 @contextmanager
-def _recording(session: MixSession, path: Path | None) -> Generator[None]:
+def _record_session(session: MixSession, path: Path | None) -> Generator[None]:
     """Record the session to a new file. The file is deleted if nothing was recorded."""
     if path is None:
         yield
@@ -112,14 +118,14 @@ def _recording(session: MixSession, path: Path | None) -> Generator[None]:
     try:
         recorder = session.recorder = Recorder(path, "mix", clock.now())
     except OSError as error:
-        raise creation_error(path, error) from None
+        raise file_creation_error(path, error) from None
     try:
         with recorder:
             yield
     except OSError as error:
-        raise write_error(path, recorder, error, PROGRAM) from None
+        raise file_write_error(path, recorder, error, PROGRAM) from None
     finally:
-        if not recorder.facts:
+        if not recorder.fact_count:
             path.unlink(missing_ok=True)
-    if recorder.facts:
+    if recorder.fact_count:
         warn(f"To view the recording, run: {PROGRAM} replay {path}")

@@ -47,7 +47,7 @@ class MixSession:
         warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
         await self.lab.start()
 
-    async def follow(self, on_facts: Callable[[list[Fact]], None]) -> None:
+    async def stream_facts(self, on_facts: Callable[[list[Fact]], None]) -> None:
         """Poll the nodes, and record and pass on each batch of facts, until the task is cancelled."""
         self._source = BeamSource(self.lab)
         polling = asyncio.create_task(self._source.run(self._facts.append))
@@ -56,7 +56,7 @@ class MixSession:
                 batch = self._facts.copy()
                 self._facts.clear()
                 if self.recorder is not None:
-                    self.recorder.observe(batch, clock.now())
+                    self.recorder.record_facts(batch, clock.now())
                 on_facts(batch)
             polling.result()
         finally:
@@ -70,4 +70,4 @@ class MixSession:
             for fact in facts:
                 sink(fact)
 
-        await self.follow(pass_on)
+        await self.stream_facts(pass_on)

@@ -13,7 +13,7 @@ from cluster.values.members import MemberState, NodeId
 from tui.engines.poll import Poll
 from tui.fold.fold import fold
 from tui.sources.recovery_tracker import down_nodes
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.view.model import ClusterView
 
 QUIET_US: Final = 3_000_000
@@ -26,7 +26,7 @@ EventKind = Literal[
     "fault", "connected", "disconnected", "alarm", "cleared",
     "process-gone", "process-back", "process-moved", "duplicate", "settled",
 ]  # fmt: skip
-_Name = tuple[str, str]
+_ProcessName = tuple[str, str]
 """A registry and a name in it."""
 
 
@@ -58,44 +58,44 @@ class Timeline:
         self._announced: dict[tuple[str, str], list[Finding]] = {}
         """The alarms that were reported and not yet cleared, by code and subcode."""
         self._on_event = on_event
-        self._hosts: dict[_Name, tuple[NodeId, ...]] = {}
-        self._registered_at: dict[_Name, int] = {}
-        self._expected: dict[_Name, NodeId] = {}
+        self._hosts: dict[_ProcessName, tuple[NodeId, ...]] = {}
+        self._registered_at: dict[_ProcessName, int] = {}
+        self._expected: dict[_ProcessName, NodeId] = {}
         """The names that must come back, each with the node that last ran it."""
-        self._stranded_at: dict[_Name, int] = {}
+        self._stranded_at: dict[_ProcessName, int] = {}
         """The time since which each name has been missing together with its node."""
-        self.outages: dict[_Name, ProcessOutage] = {}
+        self.outages: dict[_ProcessName, ProcessOutage] = {}
         """The longest outage of each name that waited for its own node."""
         self._polled_at = now
         self.quiet_since = now
         """The time of the latest fault, problem or change of connections."""
 
     @property
-    def missing(self) -> list[MissingProcess]:
+    def missing_processes(self) -> list[MissingProcess]:
         absent = sorted(self._expected.keys() - self._hosts.keys())
         return [MissingProcess(*name, self._expected[name]) for name in absent]
 
     @property
-    def checked_names(self) -> int:
+    def checked_name_count(self) -> int:
         return len(self._expected)
 
     @property
     def has_settled(self) -> bool:
         return self._polled_at - self.quiet_since >= QUIET_US
 
-    def describe_obstacle(self) -> str:
+    def unsettled_reason(self) -> str:
         """Return the main reason why the cluster hasn't settled, without a final period."""
-        if missing := [(process.registry, process.name) for process in self.missing]:
+        if missing := [(process.registry, process.name) for process in self.missing_processes]:
             return f"{_describe_names(missing)} never came back"
         if self.alarms:
             return self.alarms[0].impact
         return "nodes were unresponsive, or connections or names kept changing"
 
-    def report(self, kind: EventKind, text: str, now: int) -> None:
+    def emit_event(self, kind: EventKind, text: str, now: int) -> None:
         if self.is_reporting:
             self._on_event(TimelineEvent(round((now - self.began) / 1e6, 1), kind, text))
 
-    def expect_current_processes(self, now: int) -> None:
+    def record_expected_processes(self, now: int) -> None:
         """Note that a fault begins or ends, and that the established names must survive it."""
         self.quiet_since = now
         for name, since in self._registered_at.items():
@@ -111,13 +111,13 @@ class Timeline:
         if poll.at <= self._polled_at:
             return
         self._polled_at = poll.at
-        self._compare_processes(poll)
+        self._report_process_changes(poll)
         members = poll.evidence.members if poll.evidence else ()  # This omits nodes that have left.
-        self._compare_alarms(down_nodes(poll).union(poll.silent).intersection(members), now)
+        self._report_alarm_changes(down_nodes(poll).union(poll.silent).intersection(members), now)
         is_unknown = poll.named_processes is None or not poll.silent.keys().isdisjoint(members)
         is_duplicated = any(len(hosts) > 1 for hosts in self._hosts.values())
         is_pending = any(finding.alarm for finding in poll.pending)
-        if is_unknown or is_duplicated or is_pending or self.alarms or self.missing:
+        if is_unknown or is_duplicated or is_pending or self.alarms or self.missing_processes:
             self.quiet_since = poll.at
 
     def _report_connection(self, fact: Fact, change: MemberChanged) -> None:
@@ -125,14 +125,14 @@ class Timeline:
         if peer != fact.node and is_alive != (change.old is MemberState.ALIVE):
             self.quiet_since = max(self.quiet_since, fact.at)
             text = f"{fact.node} {'connected to' if is_alive else 'lost'} {peer}."
-            self.report("connected" if is_alive else "disconnected", text, fact.at)
+            self.emit_event("connected" if is_alive else "disconnected", text, fact.at)
 
-    def _compare_alarms(self, absent: frozenset[NodeId], now: int) -> None:
+    def _report_alarm_changes(self, down: frozenset[NodeId], now: int) -> None:
         """Report each alarm once, and clear it in the same words when none of its kind remains.
 
         The alarm about an absent member ends when the member responds, not when its process starts.
         """
-        self.alarms = [finding for finding in findings(self.view, now) if finding.alarm]
+        self.alarms = [finding for finding in health_findings(self.view, now) if finding.alarm]
         current: dict[tuple[str, str], list[Finding]] = {}
         for alarm in self.alarms:
             # The node that notices a lost connection first disagrees, but isn't at fault.
@@ -140,9 +140,9 @@ class Timeline:
                 current.setdefault((alarm.code, alarm.subcode), []).append(alarm)
         for kind in sorted(self._announced.keys() - current.keys()):
             nodes = (name for alarm in self._announced[kind] for name in alarm.nodes)
-            if kind[0] != "member-away" or absent.isdisjoint(nodes):
+            if kind[0] != "member-away" or down.isdisjoint(nodes):
                 for alarm in self._announced.pop(kind):
-                    self.report("cleared", f"Cleared: {alarm.impact}.", now)
+                    self.emit_event("cleared", f"Cleared: {alarm.impact}.", now)
         for kind, alarms in sorted(current.items()):
             announced = self._announced.setdefault(kind, [])
             for alarm in alarms:
@@ -150,26 +150,26 @@ class Timeline:
                 is_new = len(announced) < len(alarms) or not named.issuperset(alarm.nodes)
                 if is_new and all(each.impact != alarm.impact for each in announced):
                     announced.append(alarm)
-                    self.report("alarm", f"Alarm: {describe_alarm(alarm)}", now)
+                    self.emit_event("alarm", f"Alarm: {describe_alarm(alarm)}", now)
 
-    def _compare_processes(self, poll: Poll) -> None:
+    def _report_process_changes(self, poll: Poll) -> None:
         if poll.named_processes is None:
             return
-        before, hosts = self._hosts, dict[_Name, tuple[NodeId, ...]]()
+        before, hosts = self._hosts, dict[_ProcessName, tuple[NodeId, ...]]()
         for process in sorted(poll.named_processes, key=lambda process: process.node):
             name = process.registry, process.name
             hosts[name] = (*hosts.get(name, ()), process.node)
         self._hosts = hosts
         self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
         self._track_outages(poll)
-        changes: dict[tuple[EventKind, str], list[_Name]] = {}
+        changes: dict[tuple[EventKind, str], list[_ProcessName]] = {}
         for name in sorted(self._expected.keys() | (before.keys() & hosts.keys())):
             if (nodes := hosts.get(name, ())) != before.get(name, ()):
-                changes.setdefault(_describe_change(before.get(name, ()), nodes), []).append(name)
+                changes.setdefault(_describe_move(before.get(name, ()), nodes), []).append(name)
                 if nodes and name in self._expected:
                     self._expected[name] = nodes[0]
         for (kind, text), names in changes.items():
-            self.report(kind, f"{text}: {_describe_names(names)}", poll.at)
+            self.emit_event(kind, f"{text}: {_describe_names(names)}", poll.at)
 
     def _track_outages(self, poll: Poll) -> None:
         absent = down_nodes(poll).union(poll.silent)
@@ -183,17 +183,19 @@ class Timeline:
                     self.outages[name] = outage
 
 
-def _describe_change(old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> tuple[EventKind, str]:
-    if len(new) > 1:
-        return "duplicate", f"Duplicated on {' and '.join(new)}"
-    if not new:
-        return "process-gone", f"Gone from {' and '.join(old)}"
-    if old:
-        return "process-moved", f"Now running only on {new[0]}"
-    return "process-back", f"Running again on {new[0]}"
+def _describe_move(
+    old_hosts: tuple[NodeId, ...], new_hosts: tuple[NodeId, ...]
+) -> tuple[EventKind, str]:
+    if len(new_hosts) > 1:
+        return "duplicate", f"Duplicated on {' and '.join(new_hosts)}"
+    if not new_hosts:
+        return "process-gone", f"Gone from {' and '.join(old_hosts)}"
+    if old_hosts:
+        return "process-moved", f"Now running only on {new_hosts[0]}"
+    return "process-back", f"Running again on {new_hosts[0]}"
 
 
-def _describe_names(names: list[_Name]) -> str:
+def _describe_names(names: list[_ProcessName]) -> str:
     shown = ", ".join(f"{name} ({registry})" for registry, name in names[:NAMES_SHOWN])
     return shown + f" and {len(names) - NAMES_SHOWN} more" * (len(names) > NAMES_SHOWN)
 

@@ -19,14 +19,14 @@ from cluster.experiments.compare.results import (
     Comparison,
     comparison_violations,
     format_duration,
-    percent,
+    format_percent,
 )
 from cluster.experiments.pairs.model import (
     BOUNDS,
     AssertionResult,
-    Figure,
+    ExperimentRecord,
+    Metric,
     Pair,
-    PairRecord,
 )
 from tui.view.format import number
 
@@ -59,7 +59,7 @@ LEGEND: Final = (
 )
 
 
-def legend(width: int) -> str:
+def format_legend(width: int) -> str:
     return "\n".join(_wrap("  ", LEGEND, width))
 
 
@@ -70,13 +70,13 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
     available = width - INDENT - NAME - sum(columns) - 2 * len(columns)
     beside = available >= CHART_WIDTH_RANGE[0]
     cells = min(available if beside else width - INDENT - NAME, CHART_WIDTH_RANGE[1])
-    headings = _format_row(COLUMN_HEADINGS, columns, side_by_side=beside)
+    headings = _format_row(COLUMN_HEADINGS, columns, beside_chart=beside)
     table = [("", _format_time_axis(comparison, cells), headings)]
     table += [
         (
             row.architecture,
-            availability_chart(row.strip, comparison.lasting_us, cells),
-            _format_row(figures, columns, side_by_side=beside),
+            availability_chart(row.outcome_timeline, comparison.lasting_us, cells),
+            _format_row(figures, columns, beside_chart=beside),
         )
         for row, figures in zip(comparison.rows, rows, strict=True)
     ]
@@ -109,10 +109,10 @@ def _wrap(prefix: str, text: str, width: int) -> list[str]:
     return wrap(text, max(width, 40), initial_indent=prefix, subsequent_indent=" " * len(prefix))
 
 
-def _format_row(cells: tuple[str, ...], column_widths: list[int], *, side_by_side: bool) -> str:
-    gap = "  " if side_by_side else " "
+def _format_row(cells: tuple[str, ...], column_widths: list[int], *, beside_chart: bool) -> str:
+    gap = "  " if beside_chart else " "
     line = gap.join(f"{cell:>{width}}" for cell, width in zip(cells, column_widths, strict=True))
-    return gap + line if side_by_side else line
+    return gap + line if beside_chart else line
 
 
 def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
@@ -127,13 +127,13 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
         lost,
         f"{measures.stale_count:,}",
         format_duration(measures.dual_master_us) if result.reigns else "-",
-        percent(result.moved_share),
+        format_percent(result.moved_fraction),
         result.single.answer,
     )
 
 
 def format_success_rate(bucket: OutcomeCounts) -> str:
-    return "-" if bucket.success_rate is None else percent(bucket.success_rate)
+    return "-" if bucket.success_rate is None else format_percent(bucket.success_rate)
 
 
 def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, width: int) -> str:
@@ -230,7 +230,7 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "terms_with_two_masters": list(row.split_terms),
         "places_moved": row.moved.replicas_moved,
         "places": row.moved.replicas,
-        "places_moved_share": round(row.moved_share, 4),
+        "places_moved_share": round(row.moved_fraction, 4),
         "one_register": {
             "answer": row.single.answer,
             "keys": row.single.keys,
@@ -243,7 +243,7 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "messages": row.messages,
         "availability": [
             None if bucket.success_rate is None else round(bucket.success_rate, 4)
-            for bucket in row.strip
+            for bucket in row.outcome_timeline
         ],
     }
 
@@ -264,14 +264,14 @@ BAR: Final = 32
 VARIANT_LABELS: Final = {"wrong": "don't", "right": "do"}
 
 
-def pair_list_text(pairs: list[Pair]) -> list[str]:
+def format_experiment_list(experiments: list[Pair]) -> list[str]:
     lines: list[str] = []
-    for pair in pairs:
+    for pair in experiments:
         lines += [f"{pair.name:<18}{pair.dont}", f"{'':<18}{pair.do}"]
     return lines
 
 
-def format_experiment(record: PairRecord) -> list[str]:
+def format_experiment(record: ExperimentRecord) -> list[str]:
     cited: list[str] = []
     for row in record.quoted:
         cited += [f"  not measured here: {row.name}: {row.value}", f"      from {row.source}"]
@@ -293,13 +293,13 @@ def format_experiment(record: PairRecord) -> list[str]:
         *_format_experiment_metrics(record),
         *cited,
         "",
-        *(line for claim in record.claims for line in _format_claim(claim)),
+        *(line for claim in record.claims for line in _format_assertion(claim)),
         "",
         f"  {verdict}",
     ]
 
 
-def _format_experiment_metrics(record: PairRecord) -> list[str]:
+def _format_experiment_metrics(record: ExperimentRecord) -> list[str]:
     """Format the metrics of an experiment that compares a wrong design with a right one. Metrics
     that exist for both designs come first, and are drawn as pairs of bars.
     """
@@ -325,20 +325,23 @@ def _format_experiment_metrics(record: PairRecord) -> list[str]:
     return lines
 
 
-def _format_metric_bar(variant: str, metric: Figure, maximum: float) -> str:
+def _format_metric_bar(variant: str, metric: Metric, maximum: float) -> str:
     cells = round(BAR * metric.value / maximum) if maximum > 0 else 0
     if metric.value > 0:
         cells = max(1, cells)
     return f"    {VARIANT_LABELS[variant]:<5}  {'█' * cells:<{BAR}}  {number(metric.value)} {metric.unit}".rstrip()
 
 
-def _format_claim(claim: AssertionResult) -> list[str]:
-    sign = "✓" if claim.held else "✗ FAILED:"
-    bound = f"{BOUNDS[claim.relation]} {number(claim.bound)}"
-    measured = f"{number(claim.measured)} {claim.unit}".rstrip()
-    return [f"  {sign} {claim.text}", f"      {measured} ({bound}; {claim.of:,} {claim.of_what})"]
+def _format_assertion(result: AssertionResult) -> list[str]:
+    sign = "✓" if result.held else "✗ FAILED:"
+    bound = f"{BOUNDS[result.relation]} {number(result.bound)}"
+    measured = f"{number(result.measured)} {result.unit}".rstrip()
+    return [
+        f"  {sign} {result.text}",
+        f"      {measured} ({bound}; {result.of:,} {result.of_what})",
+    ]
 
 
-def experiments_json(records: list[PairRecord]) -> dict[str, Any]:
+def experiments_json(records: list[ExperimentRecord]) -> dict[str, Any]:
     rows = [{**msgspec.to_builtins(record), "fine": record.passed} for record in records]
     return {"fine": all(record.passed for record in records), "pairs": rows}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from tui.draw.sparkline import spark
+from tui.draw.sparkline import sparkline_text
 from tui.status.text.event_log import WAYS
 from tui.view.format import counted, duration, with_verb
 
@@ -21,7 +21,7 @@ STAGE_METRICS: Final = (
 )  # fmt: skip
 
 
-def merge_flows(responses: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
+def merge_pipeline_reports(responses: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
     """Merge the `/flows` responses of all nodes into the document for `flow --json`.
 
     A response of None means that the node is unreachable. The field names of the document are a
@@ -50,20 +50,20 @@ def stalled_pipelines(report: dict[str, Any]) -> list[str]:
     return [flow["name"] for flow in report["flows"] if flow["stalled_at"]]
 
 
-def count_queued_items(report: dict[str, Any], name: str) -> int:
+def count_queued_items(report: dict[str, Any], pipeline: str) -> int:
     """Return the number of items queued in a pipeline, counting only the stages on reachable nodes."""
-    matching = [flow for flow in report["flows"] if flow["name"] == name]
+    matching = [flow for flow in report["flows"] if flow["name"] == pipeline]
     return sum(s["now"]["queue"] for flow in matching for s in flow["stages"] if s["now"])
 
 
 def _pipeline_json(
     flow: dict[str, Any],
-    rows: dict[tuple[str, str, str], dict[str, Any]],
+    stage_stats: dict[tuple[str, str, str], dict[str, Any]],
     responses: dict[str, dict[str, Any] | None],
 ) -> dict[str, Any]:
     stages: list[dict[str, Any]] = []
     for spec in flow["stages"]:
-        row = rows.get((flow["name"], spec["name"], spec["node"]))
+        row = stage_stats.get((flow["name"], spec["name"], spec["node"]))
         metrics = {name: row[name] for name in STAGE_METRICS} if row is not None else None
         stages.append(
             {"name": spec["name"], "kind": spec["kind"], "node": spec["node"], "now": metrics}
@@ -82,18 +82,20 @@ def _pipeline_json(
     return {
         **{name: flow[name] for name in copied_fields},
         "stalled_at": [] if flow["stopped"] else list(missing),
-        "ended": None if flow["stopped"] else _final_counts(flow, [s["now"] for s in stages]),
+        "ended": None if flow["stopped"] else _final_item_counts(flow, [s["now"] for s in stages]),
         "stages": stages,
     }
 
 
-def _final_counts(flow: dict[str, Any], rows: list[dict[str, Any] | None]) -> dict[str, int] | None:
+def _final_item_counts(
+    flow: dict[str, Any], stage_stats: list[dict[str, Any] | None]
+) -> dict[str, int] | None:
     """Return the final item counts of a finished pipeline, or None if it hasn't finished.
 
     The counts cover only the time since each node last started.
     """
-    known = [row for row in rows if row is not None]
-    if not flow["lasting_us"] or len(known) < len(rows):
+    known = [row for row in stage_stats if row is not None]
+    if not flow["lasting_us"] or len(known) < len(stage_stats):
         return None
     total = flow["lasting_us"] * flow["stages"][0]["rate_per_s"] // 1_000_000
     arrived = known[0]["entered"] + known[0]["refused"]
@@ -122,7 +124,7 @@ class PipelineWatch:
             advice = "To start one, use `flow ADDRESS start NAME --on NODE NODE...`."
             lines.append(f"No pipelines are running. {advice}")
         for flow in running:
-            lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_state_suffix(flow)}")
+            lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_format_state(flow)}")
             lines += [self._format_stage(flow, stage, elapsed_us) for stage in flow["stages"]]
         return lines
 
@@ -150,11 +152,11 @@ class PipelineWatch:
             parts.append(f"p99 {duration(row['p99_us'])}")
         if len(queues) > 1:
             top = max([queue for queue in queues if queue is not None], default=0.0)
-            parts.append(spark(queues, top or 1.0, "block"))
+            parts.append(sparkline_text(queues, top or 1.0, "block"))
         return "  ".join(parts)
 
 
-def _state_suffix(flow: dict[str, Any]) -> str:
+def _format_state(flow: dict[str, Any]) -> str:
     ended = flow["ended"]
     if flow["stalled_at"]:
         subject = with_verb(flow["stalled_at"], "is", "are")

@@ -20,17 +20,17 @@ from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
     MilestoneName,
-    Sides,
+    SplitSides,
     StageName,
-    one_for_each_subject,
+    expand_per_affected_node,
 )
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
 from tui.cli.cluster_queries import FailureHistory
-from tui.cli.text.layout import clock, table
+from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.text.incident_summary import format_stage_count, headline
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
@@ -93,7 +93,7 @@ class IncidentDocument(Struct, frozen=True):
     confirmed: bool
     stages: list[StageDocument]
     milestones: list[MilestoneDocument]
-    sides: Sides = ()
+    sides: SplitSides = ()
     """The sides of a network split, largest first. The split is listed for each node that it cut
     off from the first side.
     """
@@ -117,25 +117,25 @@ class IncidentsDocument(Struct, frozen=True):
     """
 
 
-def incidents(records: FailureHistory, now: int) -> IncidentsDocument:
+def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocument:
     """Build the document for `incidents --json` from the nodes' event history."""
     log = IncidentLog()
-    for fact in records.facts:
+    for fact in history.facts:
         log = update_incident_log(log, fact)
-    view = fold(ClusterView(), [f for f in records.facts if isinstance(f.payload, SnapshotTaken)])
-    secret = find_secret_mismatch(view, agreement(view, now), now)
+    view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
+    secret = find_secret_mismatch(view, member_agreement(view, now), now)
     documents = [
         _incident_document(incident, now)
-        for incident in sorted(one_for_each_subject(log.incidents), key=lambda i: i.began)
+        for incident in sorted(expand_per_affected_node(log.incidents), key=lambda i: i.began)
     ]
     return IncidentsDocument(
         at=now,
         open=sum(1 for incident in documents if incident.open),
-        reporting=records.reporting,
-        silent=records.silent,
-        forgotten=records.forgotten,
+        reporting=history.reporting,
+        silent=history.silent,
+        forgotten=history.forgotten,
         incidents=documents,
-        cause=secret.clause.text if secret is not None else "",
+        cause=secret.status_line.text if secret is not None else "",
     )
 
 
@@ -194,7 +194,11 @@ def incidents_text(document: IncidentsDocument) -> list[str]:
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
     for incident in listed:
-        lines += [f"{clock(incident.began)}  {incident.summary}", *_timeline_rows(incident), ""]
+        lines += [
+            f"{format_time(incident.began)}  {incident.summary}",
+            *_timeline_rows(incident),
+            "",
+        ]
     if not document.incidents:
         lines.append("No incidents recorded.")
     elif document.open:
@@ -220,7 +224,7 @@ def _timeline_rows(incident: IncidentDocument) -> list[str]:
     past = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
     past += [(s.began, _stage_row(incident, s)) for s in incident.stages if s.began]
     past.sort(key=lambda row: row[0])
-    return table([
+    return format_table([
         ["", "stage", "began", "took", "witness", "because of"],
         *(row for _, row in past),
         *(_stage_row(incident, s) for s in incident.stages if not s.began and s.state != "skipped"),
@@ -230,17 +234,17 @@ def _timeline_rows(incident: IncidentDocument) -> list[str]:
 def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> list[str]:
     counts = f", {milestone.count} in total" if milestone.count > 1 else ""
     details = _format_causes(milestone.causes) + counts
-    offset = _format_offset(incident, milestone.at)
+    offset = _format_time_offset(incident, milestone.at)
     return ["", f"· {milestone.name}", offset, "", milestone.witness, details]
 
 
-def _format_offset(incident: IncidentDocument, time_us: int) -> str:
+def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
     return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
 
 
 def _stage_row(incident: IncidentDocument, stage: StageDocument) -> list[str]:
-    offset = _format_offset(incident, stage.began)
-    took = duration(stage.took_us, minutes=False) if stage.began else ""
+    offset = _format_time_offset(incident, stage.began)
+    took = duration(stage.took_us, use_minutes=False) if stage.began else ""
     return ["", stage.name, offset, took, stage.witness, _stage_details(stage)]
 
 

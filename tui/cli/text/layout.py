@@ -25,7 +25,7 @@ def output_width() -> int | None:
     return shutil.get_terminal_size().columns if is_limited else None
 
 
-def table(rows: Sequence[Sequence[str]]) -> list[str]:
+def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Format rows as left-aligned columns that are separated by two spaces."""
     if not rows:
         return []
@@ -36,7 +36,7 @@ def table(rows: Sequence[Sequence[str]]) -> list[str]:
     ]
 
 
-def wrapped(lines: Iterable[str], width: int | None) -> list[str]:
+def wrap_lines(lines: Iterable[str], width: int | None) -> list[str]:
     """Break long lines between words, and indent their continuations.
 
     A word is never split, so that names stay intact. A command in backticks stays on one line if it
@@ -62,25 +62,25 @@ def wrapped(lines: Iterable[str], width: int | None) -> list[str]:
     return result
 
 
-def fitted_table(rows: Sequence[Sequence[str]], width: int | None) -> list[str]:
+def format_table_to_fit(rows: Sequence[Sequence[str]], width: int | None) -> list[str]:
     """Format a table whose first row contains the headings. If the table is wider than `width`,
     remove columns from the right, and show their values on an extra line below each row.
     """
     columns = len(rows[0])
     while width is not None and columns > 1:
-        if max(map(text_width, table([row[:columns] for row in rows]))) <= width:
+        if max(map(text_width, format_table([row[:columns] for row in rows]))) <= width:
             break
         columns -= 1
-    heading, *lines = table([row[:columns] for row in rows])
+    heading, *lines = format_table([row[:columns] for row in rows])
     result = [heading]
     for line, row in zip(lines, rows[1:], strict=True):
         moved = zip(rows[0][columns:], row[columns:], strict=True)
         rest = "; ".join(f"{title}: {cell}" for title, cell in moved if cell not in ("", "-"))
-        result += [line, *wrapped([_INDENT + rest] if rest else [], width)]
+        result += [line, *wrap_lines([_INDENT + rest] if rest else [], width)]
     return result
 
 
-def clock(time_us: int) -> str:
+def format_time(time_us: int) -> str:
     """Format a timestamp in microseconds as the local time of day, with milliseconds."""
     seconds, milliseconds = divmod(time_us // 1_000, 1_000)
     return strftime("%H:%M:%S", localtime(seconds)) + f".{milliseconds:03d}"

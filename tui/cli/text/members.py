@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tui.cli.text.layout import table
-from tui.status.state.agreement import agreement
-from tui.status.state.observed import group_agreement_text, group_nodes, group_state
+from tui.cli.text.layout import format_table
+from tui.status.state.agreement import member_agreement
+from tui.status.state.observed import group_agreement_text, group_nodes, member_state_in_group
 from tui.view.model import ClusterView
 
 
-def members(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
+def membership_matrix(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
     """Return the state that each node reports for each member. For example, `result["n1"]["n2"]` is
     the state of n2 according to n1.
     """
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     return {
         observer: {
-            subject: belief.state.word for subject, belief in view.nodes[observer].beliefs.items()
+            subject: belief.state.label for subject, belief in view.nodes[observer].beliefs.items()
         }
         for observer in membership.observers
     }
@@ -31,10 +31,10 @@ def members_text(matrix: dict[str, dict[str, str]], names: Sequence[str]) -> lis
     for observer, row in matrix.items():
         cells = ["·" if name == observer else row.get(name, "unknown") for name in names]
         rows.append([observer, *cells])
-    return table(rows)
+    return format_table(rows)
 
 
-def groups_text(view: ClusterView) -> list[str]:
+def format_group_members(view: ClusterView) -> list[str]:
     """Format the membership of each group as a table with one row for each reporting node. An
     asterisk marks an entry that differs from the most commonly reported membership.
     """
@@ -44,7 +44,14 @@ def groups_text(view: ClusterView) -> list[str]:
         held = {name: opinion for opinion in group.opinions for name in opinion.observers}
         rows = [["", *names]]
         for observer in (name for name in names if name in held):
-            pairs = ((group_state(held[observer], n), group_state(common, n)) for n in names)
+            pairs = (
+                (member_state_in_group(held[observer], n), member_state_in_group(common, n))
+                for n in names
+            )
             rows.append([observer, *(own + "*" * (own != usual) for own, usual in pairs)])
-        lines += ["", f"{group.kind} {group.name}: {group_agreement_text(group)}", *table(rows)]
+        lines += [
+            "",
+            f"{group.kind} {group.name}: {group_agreement_text(group)}",
+            *format_table(rows),
+        ]
     return lines

@@ -10,20 +10,20 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.state.observed import (
     NOT_INSPECTED,
     agreement_text,
-    count_of,
+    format_count,
     list_named_processes,
     percent,
     plural,
     ring_availability,
 )
-from tui.view.format import counted, joined, size
+from tui.view.format import counted, format_bytes, joined
 from tui.view.model import ClusterView
-from tui.view.ring_ranges import differing_fraction, ownership_fractions
+from tui.view.ring_ranges import fraction_with_different_owners, ownership_fractions
 
 LINES_MAX: Final = 8
 """Maximum number of lines that `status` prints for each topic."""
@@ -141,7 +141,7 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
     layout, terms = ring.layout, ring.layout.terms
     state = ring_availability(view, now, layout)
     parts = [
-        f"{count_of(len(layout.ends), terms.range)} with {count_of(layout.replicas, terms.replica)} each",
+        f"{format_count(len(layout.ends), terms.range)} with {format_count(layout.replicas, terms.replica)} each",
         agreement_text(ring) if state.is_known else NOT_INSPECTED,
     ]
     if layout.quorum and state.critical.ranges:
@@ -160,12 +160,14 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
         replicas=layout.replicas,
         quorum=layout.quorum or None,
         shares=ownership_fractions(layout),
-        agree=ring.agreed,
+        agree=ring.all_nodes_agree,
         differences={
             name: fraction
             for opinion in ring.opinions
             for fraction in [
-                0.0 if opinion.layout is layout else differing_fraction(layout, opinion.layout)
+                0.0
+                if opinion.layout is layout
+                else fraction_with_different_owners(layout, opinion.layout)
             ]
             for name in opinion.observers
         },
@@ -224,7 +226,7 @@ def truncate_lines(lines: list[str], item_name: str, list_command: str) -> list[
     return [*lines[:LINES_MAX], f"{rest}; `{list_command}` lists them"]
 
 
-def group_line(group: GroupStatus) -> str:
+def format_group_summary(group: GroupStatus) -> str:
     title, views = f"{group.kind} {group.name}", dict[tuple[NodeId, ...], list[NodeId]]()
     for observer, members in group.members.items():
         views.setdefault(tuple(members), []).append(observer)
@@ -240,7 +242,7 @@ def group_line(group: GroupStatus) -> str:
     return f"{title}: the views differ; {'; '.join(described)}"
 
 
-def ring_line(ring: NamedRingStatus, name: str | None = None) -> str:
+def format_ring_summary(ring: NamedRingStatus, name: str | None = None) -> str:
     """Describe a ring. `name` is the one that the user selected among the rings with this layout."""
     more = f" and {ring.count - 1:,} more" if ring.count > 1 and not name else ""
     return f"{ring.kind} {name or ring.names[0]}{more}: {ring.summary}"
@@ -249,14 +251,14 @@ def ring_line(ring: NamedRingStatus, name: str | None = None) -> str:
 def backlog_lines(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
     """Yield a line for each link that has pending hints or data in its send queue."""
     for link in links:
-        queue = f"{size(link.queued_bytes)} in the send queue" if link.queued_bytes else ""
+        queue = f"{format_bytes(link.queued_bytes)} in the send queue" if link.queued_bytes else ""
         unit = hint_unit.removesuffix("s") if link.hints == 1 else hint_unit
         hints = f"{link.hints:,} pending {unit}" if link.hints else ""
         if backlog := ", ".join(filter(None, (hints, queue))):
             yield f"{link.source} to {link.target}: {backlog}"
 
 
-def duplicate_lines(processes: list[NamedProcessStatus]) -> list[str]:
+def duplicate_name_lines(processes: list[NamedProcessStatus]) -> list[str]:
     hosts: dict[tuple[str, str], list[NodeId]] = {}
     for process in processes:
         if process.duplicate:
@@ -283,5 +285,5 @@ def recovery_lines(recoveries: list[RecoveryStatus]) -> Iterator[str]:
         progress = f", {done:,} of {total:,} {stages[0].unit}" * bool(total)
         state_text = "not automatic" if state == "manual" else state
         detail = stages[0].detail if len({stage.detail for stage in stages}) == 1 else ""
-        nodes = ", ".join(sorted(by_node, key=natural_order))
+        nodes = ", ".join(sorted(by_node, key=natural_sort_key))
         yield f"recovery of {nodes}: {label} ({state_text}{progress}). {detail}".rstrip()

@@ -14,8 +14,8 @@ from cluster.config import RingConfig
 from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan_ring_change
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DrainRow, TransferRow
-from tui.cli.text.layout import table
-from tui.status.state.agreement import agreement
+from tui.cli.text.layout import format_table
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import common_ring
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView
@@ -45,7 +45,7 @@ def plan_rebalance(
     quorum = max(node.write_quorum for node in view.nodes.values())
     replicas = max(current_ring.replicas, 2 * quorum - 1)
     ring = build_ring(current_ring.members, current_ring.partitions, replicas, SLACK)
-    if ring.digest != current_ring.digest or _owner_indexes(ring) != current_ring.owners:
+    if ring.digest != current_ring.digest or _partition_owner_indexes(ring) != current_ring.owners:
         raise PlanError(
             "this command and the nodes calculate partition owners differently. Use the same "
             "version as the nodes."
@@ -58,12 +58,12 @@ def plan_rebalance(
     return plan_ring_change(ring, joins, drains, replicas, SLACK, keys)
 
 
-def _owner_indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
+def _partition_owner_indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
     index = {name: i for i, name in enumerate(ring.members)}
     return tuple(tuple(index[owner] for owner in owners) for owners in ring.owners)
 
 
-def plan_document(plan: RingPlan) -> Any:
+def plan_json(plan: RingPlan) -> Any:
     return msgspec.to_builtins(plan)
 
 
@@ -80,7 +80,7 @@ def plan_text(plan: RingPlan) -> list[str]:
     moves = counted(len(plan.moves), "partition replica")
     lines = [
         f"If {' and '.join(changes)}:",
-        *table(rows),
+        *format_table(rows),
         f"{moves} would move, containing {keys}.",
         f"The most loaded node has {plan.balance_before:.2f} times the mean number of "
         f"replicas now, and would have {plan.balance_after:.2f} times the mean.",
@@ -96,7 +96,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
     """Return a JSON document that describes what would happen if the given nodes were removed
     permanently. Raises `PlanError` if they can't be removed.
     """
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     if kinds := {node.architecture for node in view.nodes.values()} - {"masterless"}:
         raise PlanError(
             f"cannot forget nodes of a {min(kinds)} cluster, because its membership is fixed. Restart the nodes instead."
@@ -105,7 +105,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
         if name not in view.nodes:
             known = " ".join(view.nodes)
             raise PlanError(f"unknown node {name} (known nodes: {known})")
-        if name in membership.observers or membership.state(name) in (ALIVE, SUSPECT):
+        if name in membership.observers or membership.majority_state(name) in (ALIVE, SUSPECT):
             raise PlanError(
                 f"cannot forget {name} because it is still running. Stop it first, or make it "
                 "leave the cluster."
@@ -173,7 +173,7 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
     return lines
 
 
-def transfers(view: ClusterView, now: int) -> list[dict[str, Any]]:
+def transfers_json(view: ClusterView, now: int) -> list[dict[str, Any]]:
     """Return the JSON entry of each node that is receiving partitions, draining or storing hints."""
     del now
     return [

@@ -11,9 +11,9 @@ from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing
 from cluster.values.snapshot import RingTable
 from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.text.layout import table
+from tui.cli.text.layout import format_table
 from tui.cli.text.observed_report import (
-    ring_line,
+    format_ring_summary,
     ring_status,
 )
 from tui.status.state.coverage import (
@@ -21,14 +21,14 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.observed import (
     format_position,
-    key_problem,
+    invalid_key_reason,
     percent,
     place_key,
     plural,
     range_bounds,
     ring_availability,
 )
-from tui.status.state.placement import slot_range
+from tui.status.state.placement import format_slot_range
 from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
@@ -47,7 +47,7 @@ def _select_rings(view: ClusterView, name: str | None, key: str | None) -> list[
         scope = f"the {len(known):,} listed of {view.observed.ring_total:,} rings"
         where = f" among {scope}" if len(known) < view.observed.ring_total else ""
         raise CommandError(f"no ring is named {name!r}{where}. Choose from: {listed}", EXIT_USAGE)
-    problems = [key_problem(view, ring.layout, key) for ring in chosen if key is not None]
+    problems = [invalid_key_reason(view, ring.layout, key) for ring in chosen if key is not None]
     if problems and all(problems):
         raise CommandError(f"invalid --key: {problems[0]}", EXIT_USAGE)
     return chosen
@@ -63,7 +63,7 @@ def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -
         layout, entry = ring.layout, asdict(ring_status(view, now, ring))
         if key is None:
             entry["owners"] = [_range_json(ring, index) for index in range(len(layout.ends))]
-        elif not key_problem(view, layout, key) and (place := place_key(layout, key)):
+        elif not invalid_key_reason(view, layout, key) and (place := place_key(layout, key)):
             entry["key"] = {
                 "key": key,
                 "position": place.position,
@@ -90,9 +90,9 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
         status, layout = ring_status(view, now, ring), ring.layout
         state = ring_availability(view, now, layout)
         down = frozenset[NodeId]() if state.side else state.down  # Each side has its own owners.
-        lines += [*([""] if lines else []), ring_line(status, name)]
+        lines += [*([""] if lines else []), format_ring_summary(status, name)]
         if key is not None:
-            lines.append(_key_line(view, ring, key, down))
+            lines.append(_format_key_owners(view, ring, key, down))
             continue
         counts = range_counts_by_node(layout)
         rows = [["member", "owns", plural(layout.terms.range), "view of the ring"]]
@@ -105,7 +105,7 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
             else:
                 own_view = f"{percent(status.differences[member])} differs"
             rows.append([member, share, str(counts.get(member, 0)), own_view])
-        lines += table(rows)
+        lines += format_table(rows)
         if name is not None:
             ranges = (
                 [
@@ -114,7 +114,7 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
                 ]
                 for index in range(len(layout.ends))
             )
-            lines += ["", *table([["first", "last", plural(layout.terms.replica)], *ranges])]
+            lines += ["", *format_table([["first", "last", plural(layout.terms.replica)], *ranges])]
     omitted = view.observed.ring_total - sum(ring.count for ring in chosen)
     if name is None and omitted:
         lines += ["", f"{omitted:,} more rings are not shown."]
@@ -125,12 +125,14 @@ def _owners_text(owners: Sequence[NodeId], down: Container[NodeId]) -> str:
     return ", ".join(f"{name} (unavailable)" if name in down else name for name in owners) or "none"
 
 
-def _key_line(view: ClusterView, ring: ObservedRing, key: str, down: Container[NodeId]) -> str:
+def _format_key_owners(
+    view: ClusterView, ring: ObservedRing, key: str, down: Container[NodeId]
+) -> str:
     layout = ring.layout
     terms, place = layout.terms, place_key(layout, key)
     if place is None:
         return f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
-    if problem := key_problem(view, layout, key):
+    if problem := invalid_key_reason(view, layout, key):
         return f"This {terms.ring} can't store the key, because {problem}."
     label = key if key.isprintable() else repr(key)
     position = format_position(layout, place.position)
@@ -140,7 +142,7 @@ def _key_line(view: ClusterView, ring: ObservedRing, key: str, down: Container[N
     return f"{terms.key} {label} is at position {position}; {plural(terms.replica)}: {owners}"
 
 
-def ring(view: ClusterView, now: int) -> dict[str, Any]:
+def ring_json(view: ClusterView, now: int) -> dict[str, Any]:
     current_ring = common_ring(view.nodes, now)
     if current_ring is None:
         return {"partitions": 0, "n": 0, "digest": "", "members": [], "owners": []}
@@ -161,7 +163,7 @@ def ring_text(document: dict[str, Any], table: RingTable | None = None) -> list[
     parts, labels = f"{count} partitions", [f"{number:>5}" for number in range(count)]
     if table is not None and table.slots:
         parts = f"{table.slots:,} slots in groups of {table.slots // count}"
-        labels = [f"{slot_range(table, number):>11}" for number in range(count)]
+        labels = [f"{format_slot_range(table, number):>11}" for number in range(count)]
     return [
         f"ring {document['digest']}: {parts}, {counted(document['n'], 'owner')} each",
         *(

@@ -13,19 +13,19 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
-from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomsShown
+from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
 from cluster.input_limits import parse_json
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
-from cluster.values.room_jobs import printable
-from tui.cli.text.layout import table
+from cluster.values.room_jobs import escape_unprintable
+from tui.cli.text.layout import format_table
 from tui.view.format import counted, joined, with_verb
 
 LISTED_ROOMS_MAX = 3
 """Maximum number of room names to list in the summary. For more rooms, the summary gives a count.
 """
 
-_decoder = msgspec.json.Decoder(RoomsShown)
+_decoder = msgspec.json.Decoder(RoomListJson)
 
 
 class NodeRooms(Struct, frozen=True):
@@ -78,7 +78,7 @@ class RoomsReport(Struct, frozen=True):
     """Digest of the name, node and fencing token of every room."""
 
 
-def read_rooms(body: bytes) -> RoomsShown | None:
+def parse_room_listing(body: bytes) -> RoomListJson | None:
     """Decode a response to `GET /rooms`. Return None if the body is not a valid response."""
     try:
         return _decoder.decode(body)
@@ -86,7 +86,7 @@ def read_rooms(body: bytes) -> RoomsShown | None:
         return None
 
 
-def explain_missing_rooms(listing: RoomsShown, node: str) -> str:
+def explain_missing_rooms(listing: RoomListJson, node: str) -> str:
     """Return the reason that a node's rooms cannot be listed, or an empty string if they can."""
     known = {row.node for row in listing.rooms}.union(listing.heard)
     if node in known:
@@ -98,7 +98,7 @@ def explain_missing_rooms(listing: RoomsShown, node: str) -> str:
     return f"{node} is not a member of the cluster (members: {' '.join(sorted(known, key=_node_sort_key))})"
 
 
-def find_duplicate_rooms(listing: RoomsShown) -> list[str]:
+def find_duplicate_rooms(listing: RoomListJson) -> list[str]:
     """Return the rooms that are running in two processes at once.
 
     A room that is running on one node and still starting on another doesn't count, because it is
@@ -114,15 +114,17 @@ def find_duplicate_rooms(listing: RoomsShown) -> list[str]:
     return list(duplicates)
 
 
-def rooms(
-    listing: RoomsShown, *, doubled: Sequence[str] | None = None, node: str = ""
+def build_rooms_report(
+    listing: RoomListJson, *, known_duplicates: Sequence[str] | None = None, node: str = ""
 ) -> RoomsReport:
     """Build the report for the whole cluster. If `node` is given, list only that node's rooms.
 
-    `doubled` lists the duplicate rooms that a second request has confirmed. By default, the
+    `known_duplicates` lists the duplicate rooms that a second request has confirmed. By default, the
     duplicates are taken from `listing`.
     """
-    duplicates = find_duplicate_rooms(listing) if doubled is None else list(doubled)
+    duplicates = (
+        find_duplicate_rooms(listing) if known_duplicates is None else list(known_duplicates)
+    )
     failed = [row.room for row in listing.rooms if row.state == "failed"]
     # A starting room without a behaviour has been requested, but might never have been opened.
     names = len({row.room for row in listing.rooms if row.behaviour})
@@ -151,7 +153,7 @@ def rooms(
     )
 
 
-def _find_unrunnable_rooms(listing: RoomsShown) -> list[str]:
+def _find_unrunnable_rooms(listing: RoomListJson) -> list[str]:
     """Return the rooms that can't run, because their node doesn't have the room's class or has no
     worker process.
     """
@@ -164,7 +166,7 @@ def _node_sort_key(name: str) -> tuple[int, str]:
     return len(name), name
 
 
-def _summarize_node(name: str, listing: RoomsShown) -> NodeRooms:
+def _summarize_node(name: str, listing: RoomListJson) -> NodeRooms:
     rows = [row for row in listing.rooms if row.node == name]
     states = [row.state for row in rows]
     return NodeRooms(
@@ -181,7 +183,7 @@ def _summarize_node(name: str, listing: RoomsShown) -> NodeRooms:
 
 
 def _format_summary(
-    listing: RoomsShown,
+    listing: RoomListJson,
     room_count: int,
     duplicates: list[str],
     failed: list[str],
@@ -217,7 +219,7 @@ def _format_summary(
     return f"{summary}, {'; '.join(parts)}." if parts else f"{summary}."
 
 
-def _describe_missing_nodes(listing: RoomsShown) -> list[str]:
+def _describe_missing_nodes(listing: RoomListJson) -> list[str]:
     """Describe the nodes whose rooms are missing from the response."""
     parts: list[str] = []
     if listing.silent:
@@ -245,7 +247,7 @@ def rooms_text(report: RoomsReport) -> list[str]:
     head = [
         ["node", "rooms", "serving", "starting", "moving", "failed", "queued", "longest", "bytes"]
     ]
-    lines += table(
+    lines += format_table(
         head + [[node.node, *map(str, msgspec.structs.astuple(node)[1:])] for node in report.nodes]
     )
     lines.append("")
@@ -262,8 +264,8 @@ def rooms_text(report: RoomsReport) -> list[str]:
         ]
         for row in report.rooms
     ]
-    lines += table(rows)
-    lines += [f"{row.room}: {printable(row.detail)}" for row in report.rooms if row.detail]
+    lines += format_table(rows)
+    lines += [f"{row.room}: {escape_unprintable(row.detail)}" for row in report.rooms if row.detail]
     lines.append(
         f"registry digest {report.digest} (identical on all nodes that have the same room list)"
     )

@@ -8,16 +8,16 @@ from cluster.config import SECOND
 from cluster.facts import Fact
 from cluster.sim.simulator import START
 from cluster.sim.trial import (
-    Broken,
-    Result,
+    InvariantViolation,
     RunDifference,
-    TrialAnswer,
-    TrialOrder,
+    TracedResult,
+    TrialResult,
+    TrialSpec,
 )
 from tui.fold.fold import KINDS, describe_fact
 
 
-def summary_line(result: Result, elapsed_s: float) -> str:
+def summary_line(result: TrialResult, elapsed_s: float) -> str:
     check_count = sum(result.checked.values())
     verdict = (
         f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
@@ -34,25 +34,25 @@ def summary_line(result: Result, elapsed_s: float) -> str:
     )
 
 
-def reproduction_command(prog: str, order: TrialOrder) -> str:
+def reproduction_command(prog: str, spec: TrialSpec) -> str:
     """Return the command line that reproduces a simulation."""
-    nodes = f" --nodes {order.nodes}" if order.nodes is not None else ""
-    rooms = f" --rooms {order.rooms}" if order.rooms is not None else ""
+    nodes = f" --nodes {spec.nodes}" if spec.nodes is not None else ""
+    rooms = f" --rooms {spec.rooms}" if spec.rooms is not None else ""
     only = ""
-    if order.only is not None:
-        only = f" --episodes {','.join(map(str, order.only)) or 'none'}"
-    lasting = f"{order.duration_us / SECOND:g}s"
-    return f"{prog} sim --seed {order.seed}{nodes}{rooms} --faults {order.faults} --for {lasting}{only} --check"
+    if spec.only is not None:
+        only = f" --episodes {','.join(map(str, spec.only)) or 'none'}"
+    lasting = f"{spec.duration_us / SECOND:g}s"
+    return f"{prog} sim --seed {spec.seed}{nodes}{rooms} --faults {spec.faults} --for {lasting}{only} --check"
 
 
-def trace_lines(result: Result) -> list[str]:
+def format_failure_trace(result: TrialResult) -> list[str]:
     broken = result.broken
     assert broken is not None
     lines = [f"  {line}" for line in result.options.format_lines()]
     lines += [f"  {episode.format_line()}" for episode in result.episodes] or [
         "  the failure occurs without any fault episode"
     ]
-    facts = [line for fact in broken.facts if (line := _fact_line(fact))]
+    facts = [line for fact in broken.facts if (line := _format_event(fact))]
     if facts:
         lines += [
             "events before the violation, in seconds since the start of the simulation:",
@@ -61,7 +61,7 @@ def trace_lines(result: Result) -> list[str]:
     return [*lines, f"  {broken.at_us / SECOND:9.3f}  {broken.check}: {broken.message}"]
 
 
-def _fact_line(fact: Fact) -> str:
+def _format_event(fact: Fact) -> str:
     event = None if KINDS[type(fact.payload)].shares_line else describe_fact(fact)
     return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
 
@@ -77,12 +77,12 @@ def format_run_difference(difference: RunDifference, command_line: str) -> list[
     ]
 
 
-def trial_document(
+def sim_result_json(
     prog: str,
-    result: Result,
+    result: TrialResult,
     elapsed_s: float,
     difference: RunDifference | None,
-    minimal_failure: tuple[TrialOrder, Result],
+    minimal_failure: tuple[TrialSpec, TrialResult],
 ) -> dict[str, Any]:
     broken = result.broken
     return {
@@ -114,7 +114,7 @@ def trial_document(
     }
 
 
-def _violation_document(violation: Broken | None) -> dict[str, Any] | None:
+def _violation_document(violation: InvariantViolation | None) -> dict[str, Any] | None:
     if violation is None:
         return None
     return {
@@ -124,7 +124,7 @@ def _violation_document(violation: Broken | None) -> dict[str, Any] | None:
     }
 
 
-def failure_reason(result: TrialAnswer, difference: RunDifference | None) -> str | None:
+def failure_reason(result: TracedResult, difference: RunDifference | None) -> str | None:
     if (broken := result.result.broken) is not None:
         return f"{broken.check}: {broken.message}"
     return None if difference is None else "two runs of the same seed produced different results"

@@ -11,22 +11,22 @@ from msgspec.structs import replace
 from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.cli.text.layout import clock, fitted_table, wrapped
+from tui.cli.text.layout import format_table_to_fit, format_time, wrap_lines
 from tui.cli.text.observed_report import (
     backlog_lines,
-    duplicate_lines,
-    group_line,
+    duplicate_name_lines,
+    format_group_summary,
+    format_ring_summary,
     recovery_lines,
-    ring_line,
     truncate_lines,
 )
-from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
+from tui.cli.text.status_report import MasterStatus, NodeStatus, PredictionStatus, Status
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import member_state_text
 from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.verdict import age_text, verdict
 from tui.status.state.observed import skipped_text
-from tui.status.text.finding_text import describe, mid_sentence
+from tui.status.text.finding_text import describe_finding, uncapitalize
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
 
@@ -45,16 +45,16 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
     """
     summary = summary or [report.verdict]
-    lines = wrapped([*_prediction_lines(report.without), *summary], width)
+    lines = wrap_lines([*_format_outage_prediction(report.without), *summary], width)
     if report.nodes:
-        lines += fitted_table(_node_rows(report), width)
-        lines += wrapped(
-            [*_footer_lines(report), *_external_notes(report, " ".join(summary))], width
+        lines += format_table_to_fit(_node_rows(report), width)
+        lines += wrap_lines(
+            [*_footer_lines(report), *_external_system_lines(report, " ".join(summary))], width
         )
     return lines
 
 
-def _prediction_lines(prediction: PredictionStatus | None) -> list[str]:
+def _format_outage_prediction(prediction: PredictionStatus | None) -> list[str]:
     """Return the answer to `--without`, which precedes the cluster's current status."""
     if prediction is None:
         return []
@@ -87,25 +87,25 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     """
     line = verdict(view, now)
     if serves_despite_failures(view, now):
-        return [f"{STILL_SERVING_PREFIX}{mid_sentence(line.whole, view.nodes)}"]
+        return [f"{STILL_SERVING_PREFIX}{uncapitalize(line.full_text, view.nodes)}"]
     if not any(finding.alarm or finding.next_step for finding in view.troubles):
-        return [line.whole]
+        return [line.full_text]
     lines: list[str] = []
     for span in line.spans:
         finding = span.finding
         if finding not in view.troubles or not (finding.cause or finding.next_step):
-            lines.append(line.whole[span.start : span.end])
+            lines.append(line.full_text[span.start : span.end])
             continue
-        problem = describe(replace(finding, next_step=""), age_text(view, now, finding))
+        problem = describe_finding(replace(finding, next_step=""), age_text(view, now, finding))
         lines.append(f"{problem}.")
         if finding.next_step:
             lines.append(f"  Next step: {finding.next_step}.")
     return lines
 
 
-def _external_notes(report: Status, printed_text: str) -> list[str]:
+def _external_system_lines(report: Status, already_printed: str) -> list[str]:
     """Return the lines about an external system's rings, groups and named processes, followed by the
-    findings whose details are missing from the text that is already `printed_text`.
+    findings whose details are missing from the text that is already `already_printed`.
     """
     if report.architecture is not None:
         return []
@@ -114,10 +114,10 @@ def _external_notes(report: Status, printed_text: str) -> list[str]:
     )
     count = report.named_process_count
     return [
-        *truncate_lines(list(map(ring_line, named_rings)), "ring", "ring"),
-        *truncate_lines(list(map(group_line, report.groups)), "group", "members"),
+        *truncate_lines(list(map(format_ring_summary, named_rings)), "ring", "ring"),
+        *truncate_lines(list(map(format_group_summary, report.groups)), "group", "members"),
         *([counted(count, "named process", "named processes")] if count else []),
-        *truncate_lines(duplicate_lines(report.named_processes), "duplicate", "status --json"),
+        *truncate_lines(duplicate_name_lines(report.named_processes), "duplicate", "status --json"),
         *truncate_lines(
             list(backlog_lines(report.traffic, report.hint_unit)), "link", "status --json"
         ),
@@ -126,13 +126,13 @@ def _external_notes(report: Status, printed_text: str) -> list[str]:
             f"{reason.text}."
             for reason in report.reasons
             if reason.subcode not in CAUSES
-            and any(part not in printed_text for part in (reason.cause, reason.next_step))
+            and any(part not in already_printed for part in (reason.cause, reason.next_step))
         ),
         *(
             f"{notice.text}."
             for notice in report.notices
             if (notice.next_step or notice.word in _ALWAYS_LISTED)
-            and any(part not in printed_text for part in (notice.impact, notice.next_step))
+            and any(part not in already_printed for part in (notice.impact, notice.next_step))
         ),
     ]
 
@@ -212,7 +212,9 @@ def _recovery_advice(report: Status) -> list[str]:
         if node.cut_off and node.name not in misconfigured
     ]
     if partitioned:
-        lines.append(f"{member_state_text('cut-off', partitioned)}. {_split_causes(report)}")
+        lines.append(
+            f"{member_state_text('cut-off', partitioned)}. {_likely_netsplit_causes(report)}"
+        )
     emptied = {NodeId(n) for r in report.reasons if r.word == "data-lost" for n in r.nodes}
     if emptied:
         lines += [
@@ -250,7 +252,7 @@ def _recovery_advice(report: Status) -> list[str]:
     return lines
 
 
-def _split_causes(report: Status) -> str:
+def _likely_netsplit_causes(report: Status) -> str:
     """Return the likely causes of a split that no check explains, each with a way to check it."""
     if any(node.faults for node in report.nodes):
         return "The active faults below are the likely cause."
@@ -262,7 +264,7 @@ def _split_causes(report: Status) -> str:
     )
 
 
-def _format_master(master_status: RuleStatus | None) -> str:
+def _format_master(master_status: MasterStatus | None) -> str:
     """Format the master that a node follows, or "MASTER" if the node is the master."""
     if master_status is None:
         return "-"
@@ -300,7 +302,7 @@ class StatusWatch:
     ) -> list[str]:
         self._blocks += 1
         separator = [""] if self._blocks > 1 else []
-        return [*separator, clock(now), *status_text(report, width, summary)]
+        return [*separator, format_time(now), *status_text(report, width, summary)]
 
 
 def _format_peer_views(node: NodeStatus) -> str:

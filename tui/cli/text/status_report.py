@@ -8,7 +8,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident, one_for_each_subject
+from cluster.analysis.incidents.model import Incident, expand_per_affected_node
 from cluster.api.http_client import HANGS
 from cluster.values.evidence import RequirementKind
 from cluster.values.findings import Finding, Severity
@@ -31,13 +31,13 @@ from tui.cli.text.observed_report import (
 )
 from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
-from tui.status.health.checks import rings
+from tui.status.health.checks import ring_digests
 from tui.status.health.evidence import shortfall_text
-from tui.status.health.findings import assess_health, findings
-from tui.status.health.restarts import predict
+from tui.status.health.findings import assess_health, health_findings
+from tui.status.health.restarts import predict_stop_impact
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.agreement import Agreement, member_agreement
 from tui.status.state.coverage import (
     NodeState,
     common_ring,
@@ -45,11 +45,11 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
-from tui.status.state.legacy_findings import disk_cause
+from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
-from tui.status.state.requirements import margin, shortfalls
-from tui.status.state.system import engine_info, reports
+from tui.status.state.requirements import fault_tolerance, unmet_requirements
+from tui.status.state.system import engine_info, reports_metric
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import abbreviate_names, joined
 from tui.view.model import ClusterView, NodeView
@@ -57,7 +57,7 @@ from tui.view.model import ClusterView, NodeView
 _LABEL_WIDTH_MAX: Final = 24
 
 
-class RuleStatus(Struct, frozen=True):
+class MasterStatus(Struct, frozen=True):
     """The current master according to one node, as reported in `status --json`."""
 
     master: str
@@ -145,7 +145,7 @@ class NodeStatus(Struct, frozen=True):
     """Address of the node's HTTP API."""
     seen_by: dict[str, str]
     """The node's membership state according to each other reporting node."""
-    rule: RuleStatus | None
+    rule: MasterStatus | None
     """The node's view of the current master. Its fields are empty in a masterless cluster. None if
     the node is not reporting.
     """
@@ -300,9 +300,9 @@ class Status(Struct, frozen=True):
     """The result for each address, if no node could be read."""
 
 
-def status(view: ClusterView, now: int) -> Status:
+def build_status(view: ClusterView, now: int) -> Status:
     """Build the output of `status --json` from a cluster view."""
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     table = common_ring(view.nodes, now)
     owned = owned_partitions(view, table, membership) if table is not None else {}
     total = sum(replicas_per_member(table).values()) if table is not None else 0
@@ -312,25 +312,27 @@ def status(view: ClusterView, now: int) -> Status:
         nodes = [replace(node, other_secret=node.name in secret.nodes) for node in nodes]
     alerts, observed, engine = alarms(view, now), view.observed, engine_info(view)
     assessment = assess_health(view, now)
-    tolerance = margin(assessment.evidence)
+    tolerance = fault_tolerance(assessment.evidence)
     return Status(
-        verdict=verdict(view, now).whole,
+        verdict=verdict(view, now).full_text,
         architecture=architecture_of(view) if engine_info(view) is None else None,
-        agree=membership.all
+        agree=membership.all_agree
         and len(membership.observers) > 0
-        and not _tables_disputed(view, membership, alerts),
+        and not _is_ownership_disputed(view, membership, alerts),
         fine=not alerts,
         nodes=nodes,
         incidents=[
             with_operator_advice(view, incident)
-            for incident in one_for_each_subject(view.incidents)
+            for incident in expand_per_affected_node(view.incidents)
         ],
         ring=None
         if table is None
         else RingStatus(table.partitions, table.replicas, table.digest, table.slots),
         reasons=[_to_reason(view, alarm) for alarm in alerts],
-        notices=[_to_reason(view, finding) for finding in findings(view, now) if not finding.alarm],
-        skipped_checks=_check_statuses(observed.skipped_checks),
+        notices=[
+            _to_reason(view, finding) for finding in health_findings(view, now) if not finding.alarm
+        ],
+        skipped_checks=_skipped_statuses(observed.skipped_checks),
         groups=list(map(group_status, observed.groups)),
         rings=[ring_status(view, now, each) for each in observed.rings],
         ring_count=observed.ring_total,
@@ -339,43 +341,43 @@ def status(view: ClusterView, now: int) -> Status:
         named_processes=process_statuses(view, now),
         named_process_count=observed.process_total,
         recoveries=[
-            recovery_status(r if alerts else _without_steps(r)) for r in observed.recoveries
+            recovery_status(r if alerts else _drop_manual_stages(r)) for r in observed.recoveries
         ],
         verified=bool(assessment.evidence.members) and not assessment.unverified,
-        unverified=_check_statuses(assessment.unverified),
+        unverified=_skipped_statuses(assessment.unverified),
         single_points_of_failure=list(tolerance.single_points),
         operations=list(tolerance.operations),
     )
 
 
-def _check_statuses(checks: Iterable[SkippedCheck]) -> list[SkippedCheckStatus]:
+def _skipped_statuses(checks: Iterable[SkippedCheck]) -> list[SkippedCheckStatus]:
     return [SkippedCheckStatus(c.subject, c.reason, list(c.nodes)) for c in checks]
 
 
-def _without_steps(recovery: NodeRecovery) -> NodeRecovery:
+def _drop_manual_stages(recovery: NodeRecovery) -> NodeRecovery:
     """Remove the stages that ask an operator to bring the node back. Only an alarm justifies them."""
     stages = (s for s in recovery.stages if s.state != "manual" or s.after_return or s.total)
     return replace(recovery, stages=tuple(stages))
 
 
-def _find_node(view: ClusterView, members: list[NodeId], text: str) -> NodeId:
+def _find_node(view: ClusterView, members: list[NodeId], query: str) -> NodeId:
     """Return the member with this name, address or short name. Raises ValueError unless there is
     exactly one. The short names include the dashboard's labels of any width.
     """
-    if text in members:
-        return NodeId(text)
+    if query in members:
+        return NodeId(query)
     labels = [abbreviate_names(members, width) for width in range(2, _LABEL_WIDTH_MAX)]
-    found = [n.name for n in view.nodes.values() if text and text in (n.gossip, n.window)]
-    found = found or [n for n in members if text in (*n.split("@"), n.partition(".")[0])]
-    found = found or [n for n in members if any(each.get(n) == text for each in labels)]
+    found = [n.name for n in view.nodes.values() if query and query in (n.gossip, n.window)]
+    found = found or [n for n in members if query in (*n.split("@"), n.partition(".")[0])]
+    found = found or [n for n in members if any(each.get(n) == query for each in labels)]
     if not found:
-        raise ValueError(f"no node is named {text!r}. The nodes are {', '.join(members)}.")
+        raise ValueError(f"no node is named {query!r}. The nodes are {', '.join(members)}.")
     if len(found) > 1:
-        raise ValueError(f"{text!r} matches {joined(found)}. Specify the full name.")
+        raise ValueError(f"{query!r} matches {joined(found)}. Specify the full name.")
     return found[0]
 
 
-def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionStatus:
+def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) -> PredictionStatus:
     """Build the result of `status --without` for nodes that are given by name or by address.
 
     Raises ValueError if a node is unknown, or if the system has no requirements.
@@ -387,9 +389,9 @@ def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionS
             "the application. masterless, Redis, etcd, Cassandra, CouchDB and RabbitMQ are supported."
         )
     members = list(dict.fromkeys((*view.nodes, *evidence.members)))
-    stopped = list(dict.fromkeys(_find_node(view, members, name) for name in names))
-    outcome, failures, failovers, doubts = predict(view, now, stopped)
-    unmet = [each.requirement for each in shortfalls(evidence)]
+    stopped = list(dict.fromkeys(_find_node(view, members, name) for name in stopped_nodes))
+    outcome, failures, failovers, doubts = predict_stop_impact(view, now, stopped)
+    unmet = [each.requirement for each in unmet_requirements(evidence)]
     rows: list[FailureStatus] = []
     for failure in failures:
         need, ranges, fraction = failure
@@ -407,7 +409,7 @@ def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionS
                 list(need.notes),
             )
         )
-    return PredictionStatus(stopped, outcome, rows, failovers, _check_statuses(doubts))
+    return PredictionStatus(stopped, outcome, rows, failovers, _skipped_statuses(doubts))
 
 
 def _to_reason(view: ClusterView, finding: Finding) -> Reason:
@@ -438,7 +440,7 @@ UNANSWERED: Final = {
 
 def unreachable_status(error: CommandError) -> Status:
     """Build the output of `status --json` for the case that no node could be queried."""
-    code = _unanswered_code(error.kind)
+    code = _unreachable_code(error.kind)
     return Status(
         verdict=str(error),
         architecture=None,
@@ -449,24 +451,26 @@ def unreachable_status(error: CommandError) -> Status:
         ring=None,
         reasons=[Reason(code, str(error), [], impact=str(error))],
         addresses=[
-            AddressStatus(address, _unanswered_code(each.kind), str(each))
+            AddressStatus(address, _unreachable_code(each.kind), str(each))
             for address, each in error.by_address.items()
         ],
     )
 
 
-def _unanswered_code(kind: str) -> str:
-    return kind if kind in UNANSWERED else "no-answer"
+def _unreachable_code(error_kind: str) -> str:
+    return error_kind if error_kind in UNANSWERED else "no-answer"
 
 
-def _tables_disputed(view: ClusterView, membership: Agreement, alerts: Sequence[Finding]) -> bool:
+def _is_ownership_disputed(
+    view: ClusterView, membership: Agreement, alerts: Sequence[Finding]
+) -> bool:
     """Return whether the nodes persistently disagree about who owns the partitions. A brief
     disagreement while a change propagates doesn't count.
     """
     disputed = any(alarm.code in ("owners-disagree", "views-differ") for alarm in alerts)
     observed = (*view.observed.rings, *view.observed.groups)
     differs = any(len(each.opinions) > 1 for each in observed)
-    return disputed and (differs or len(rings(view, membership)) > 1)
+    return disputed and (differs or len(ring_digests(view, membership)) > 1)
 
 
 def _process_status(row: ProcessRow) -> ProcessStatus:
@@ -511,7 +515,7 @@ def _replica_share(view: ClusterView, owned: int, total: int) -> float | None:
 
 
 def _node_status(
-    view: ClusterView, node: NodeView, membership: Agreement, now: int, share: float | None
+    view: ClusterView, node: NodeView, membership: Agreement, now: int, replica_share: float | None
 ) -> NodeStatus:
     nodes = view.nodes
     state: NodeState = state_of(node, membership, now)
@@ -525,20 +529,20 @@ def _node_status(
         state=state.word,
         incarnation=max(each.incarnation for each in known) if is_native else None,
         epoch=max(each.epoch for each in known) if is_native else None,
-        share=share,
-        keys=node.keys if reporting and reports(view, "keys") else None,
+        share=replica_share,
+        keys=node.keys if reporting and reports_metric(view, "keys") else None,
         hints=sum(depth.count for depth in node.hints)
-        if reporting and reports(view, "hints")
+        if reporting and reports_metric(view, "hints")
         else None,
         filling=node.filling if reporting else None,
         faults=list(node.faults) if reporting else None,
         reporting=reporting,
         window=node.window,
         seen_by={
-            observer: "unknown" if belief is None else belief.state.word
+            observer: "unknown" if belief is None else belief.state.label
             for observer, belief in beliefs.items()
         },
-        rule=RuleStatus(node.rule.master, node.rule.term, node.rule.leads)
+        rule=MasterStatus(node.rule.master, node.rule.term, node.rule.leads)
         if reporting and has_master_info
         else None,
         queue=node.queue if reporting else None,
@@ -556,5 +560,5 @@ def _node_status(
 
 
 def _describe_disk_failure(node: NodeView) -> str:
-    cause = disk_cause(node.refusal, node.disk_cause)
+    cause = disk_error_cause(node.refusal, node.disk_cause)
     return node.refusal if node.refusal.startswith(cause) else cause

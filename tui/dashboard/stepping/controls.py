@@ -53,7 +53,7 @@ class StepControls:
         """Whether a key or a command is still being handled."""
         return bool(self._tasks)
 
-    def sync(self) -> None:
+    def sync_with_simulator(self) -> None:
         """Follow the simulation's state. Call this method after the facts of a step have arrived."""
         old, new = self.view, self.source.stepping if self.source is not None else None
         self._keys.operations.stepping = new is not None
@@ -65,9 +65,11 @@ class StepControls:
             self.view, self._views = None, {}
             return
         if old is None:
-            self._feed.playback.press("live", self._feed.live_time())
+            self._feed.playback.apply_command("live", self._feed.live_time())
             self._state.selection = open_screen(self._state.selection, self._state.step_screen)
-        self.view = StepView(new, _first_choice(new), old is not None and old.shows_background)
+        self.view = StepView(
+            new, _default_selection_index(new), old is not None and old.shows_background
+        )
         if old is not None and new.steps < old.state.steps and new.steps in self._views:
             operations = self._keys.operations
             kept = tuple(each for each in operations.finished if (each.step or 0) <= new.serial)
@@ -76,20 +78,20 @@ class StepControls:
         self._feed.apply_facts_until(sys.maxsize)
         self._views[new.steps] = self._feed.view
 
-    def press(self, action: Action) -> bool:
+    def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut. Return False if step mode has no use for it."""
         selection = self._state.selection
         if action == "step_mode" and self.view is None:
             self.run(StepCommand("step"))
         elif action == "step_mode":
             self._state.selection = open_screen(selection, "flow")
-        elif self.view is None or not self._feed.playback.following:
+        elif self.view is None or not self._feed.playback.is_following_live:
             return action in ("drop", "hold")
         elif action == "freeze":
             self.run(StepCommand("run"))
         elif action in ("step_on", "step_event", "live"):
             self._state.show_notice(STANDS_STILL)
-        elif not self._state.shows_steps or selection.help or selection.term:
+        elif not self._state.is_step_tab_open or selection.help or selection.term:
             return action in ("drop", "hold")
         elif action in (*_MESSAGE_VERBS, *_MOVES, "return", "gossip"):
             self._enqueue(lambda: self._handle_key(action))
@@ -101,10 +103,10 @@ class StepControls:
         """Apply a command after the earlier ones."""
         self._enqueue(lambda: command)
 
-    def select(self, index: int) -> None:
+    def select_message_or_timer(self, index: int) -> None:
         """Select a message or a timer by its position."""
         if self.view is not None:
-            self.view = replace(self.view, selected=index % max(1, len(self.view.choices)))
+            self.view = replace(self.view, selected=index % max(1, len(self.view.pending_items)))
 
     def _handle_key(self, action: Action) -> StepCommand | None:
         if (view := self.view) is None:
@@ -114,40 +116,42 @@ class StepControls:
         if action == "gossip":
             self.view = replace(view, shows_background=not view.shows_background)
         elif action in ("left", "right"):
-            self._select_node(_MOVES[action])
+            self._select_adjacent_node(_MOVES[action])
         elif action in _MOVES:
-            self.select(view.selected + _MOVES[action])
-        elif not isinstance(choice := view.choice, StepMessage):
+            self.select_message_or_timer(view.selected + _MOVES[action])
+        elif not isinstance(choice := view.selected_item, StepMessage):
             if choice is not None and action == "node":
-                return view.state.fire_command(view.selected - len(view.state.messages))
+                return view.state.fire_timer_command(view.selected - len(view.state.messages))
             self._state.show_notice(NOTHING_WAITS if choice is None else NOT_A_MESSAGE)
         elif action == "hold" and choice.fate == "held":
             self._state.show_notice("This message is already held. Press enter to deliver it.")
         else:
-            return choice.command(_MESSAGE_VERBS[action])
+            return choice.to_command(_MESSAGE_VERBS[action])
         return None
 
-    def _select_node(self, direction: int) -> None:
+    def _select_adjacent_node(self, direction: int) -> None:
         """Select the next node, or no node after the last one."""
         names, selection = [None, *self._feed.view.nodes], self._state.selection
         index = names.index(selection.selected) if selection.selected in names else 0
         self._state.selection = replace(selection, selected=names[(index + direction) % len(names)])
 
-    def _enqueue(self, choose: Callable[[], StepCommand | None]) -> None:
+    def _enqueue(self, get_command: Callable[[], StepCommand | None]) -> None:
         if self.source is None:
             self._state.show_notice(SIMULATOR_ONLY)
         elif len(self._tasks) < QUEUED_MAX:
-            task = asyncio.create_task(self._apply(self.source, choose), name="step")
+            task = asyncio.create_task(self._apply_command(self.source, get_command), name="step")
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _apply(self, source: Steppable, choose: Callable[[], StepCommand | None]) -> None:
+    async def _apply_command(
+        self, source: Steppable, get_command: Callable[[], StepCommand | None]
+    ) -> None:
         async with self._lock:
             try:
-                if (command := choose()) is not None:
-                    message = await source.step(command)
-                    self.sync()
-                    on_screen = self.view is not None and self._state.shows_steps
+                if (command := get_command()) is not None:
+                    message = await source.step_and_describe(command)
+                    self.sync_with_simulator()
+                    on_screen = self.view is not None and self._state.is_step_tab_open
                     if not on_screen or command.verb == "back":
                         self._state.show_notice(message)
             except LabError as error:
@@ -161,7 +165,7 @@ class StepControls:
             await asyncio.wait(self._tasks)
 
 
-def _first_choice(state: StepState) -> int:
+def _default_selection_index(state: StepState) -> int:
     """Return the index of the first message that is neither held nor blocked. Without one, return the
     index of the first timer, or else 0.
     """

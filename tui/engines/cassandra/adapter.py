@@ -27,18 +27,18 @@ from tui.engines.addresses import format_address, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
-from tui.engines.cassandra.connection import Access
-from tui.engines.cassandra.evidence import evidence_of, skipped_checks
+from tui.engines.cassandra.connection import Credentials
+from tui.engines.cassandra.evidence import collect_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
-from tui.engines.cassandra.placement import Factors, TokenOwner, place
-from tui.engines.cassandra.recovery import Recovery
-from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, to_epoch_us
+from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
+from tui.engines.cassandra.recovery import RepairTracker
+from tui.engines.cassandra.replies import DEPARTED, Liveness, NodeReport, to_epoch_us
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
 from tui.engines.poll import NO_ADDRESS, DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
-from tui.view.format import joined, size
+from tui.view.format import format_bytes, joined
 
 PORT: Final = 9042
 FIRST_POLLS_MAX: Final = 8
@@ -70,7 +70,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         view_entries_max=32**2, secondaries_per_poll=2, concurrency=32,
     )  # fmt: skip
 
-    def __init__(self, addresses: list[Address], access: Access) -> None:
+    def __init__(self, addresses: list[Address], access: Credentials) -> None:
         super().__init__(addresses)
         self.terms = TERMS._replace(tls=access.tls is not None)
         if access.user and (traits := self.info.traits):
@@ -79,7 +79,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._access = access
         self._names = NodeNames()
         self._estimator = LivenessEstimator()
-        self._recovery = Recovery()
+        self._recovery = RepairTracker()
         self._state: ClusterState | None = None
         self._addresses: dict[NodeId, Address] = {}
         """The client address of each current or former member. A replaced node disappears from
@@ -114,7 +114,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
 
     def fingerprint(self, reply: NodeReport) -> object:
         members = {n: (r.status, r.schema, r.client_address) for n, r in reply.gossip.items()}
-        return reply.topology, reply.down, reply.drops, members
+        return reply.topology, reply.down_peers, reply.drops, members
 
     def describe(self, reply: NodeReport) -> PolledNode:
         state = self._state
@@ -156,9 +156,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         state = self._state
         if state is None:
             return
-        yield from availability.check(state)
-        yield from health.check(state)
-        yield from self._recovery.findings(state)
+        yield from availability.check_availability(state)
+        yield from health.check_health(state)
+        yield from self._recovery.check_pending_repairs(state)
         # A joining node has no open client port, and `availability` reports hung owners.
         covered = {*state.joining, *availability.unresponsive_owners(state, "timeout")}
         compared = {name: reply for name, reply in replies.items() if not reply.is_probe}
@@ -168,7 +168,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return evidence_of(self._state) if self._state else None
+        return collect_evidence(self._state) if self._state else None
 
     def _update_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""
@@ -187,17 +187,17 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             if len(crashed) == 1 and e.reply and at - e.reply.at < PAUSE_US
             if e.error and e.error.kind == "timeout"
         ]
-        reports = self._estimator.update(replies, errors, slow, at)
+        reports = self._estimator.add_liveness_estimates(replies, errors, slow, at)
         state = self._state = ClusterState(reports, errors, slow, at)
         for reply in state.reports.values():
             if not reply.verdicts.keys() <= self._addresses.keys():
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
-        self._promote_troubled_nodes(state)
+        self._poll_unhealthy_nodes_fully(state)
         return state
 
-    def _promote_troubled_nodes(self, state: ClusterState) -> None:
+    def _poll_unhealthy_nodes_fully(self, state: ClusterState) -> None:
         """Poll a secondary node fully and continuously once it has a problem, or stores hints."""
         endpoints, accused = self.poller.endpoints, frozenset[NodeId]().union(*state.views)
         affected = [
@@ -217,7 +217,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 break
             self.poller.extend_fast_polling(self.schedule.slow_s)
             await self.wait()
-            await self.poller.poll()
+            await self.poller.poll_due_endpoints()
             responded = [e for e in self.poller.endpoints if e.error is None]
             state = self._update_state()
         responded = [e for e in responded if e.reply and not e.reply.is_probe]
@@ -225,7 +225,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             return await super().report(responded, every_us)
         # The first response includes a login, which can take seconds on a busy node.
         is_waiting = any(
-            e.pending and e.reply is None and not e.failures and e.id not in state.down
+            e.has_pending_request and e.reply is None and not e.failures and e.id not in state.down
             for e in self.poller.endpoints
         )
         poll = await super().report(responded, every_us)
@@ -240,7 +240,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         )
 
 
-def _member_state(verdict: Verdict) -> MemberState:
+def _member_state(verdict: Liveness) -> MemberState:
     if verdict.up:
         return MemberState.ALIVE
     return MemberState.SUSPECT if verdict.suspected else MemberState.DEAD
@@ -248,11 +248,11 @@ def _member_state(verdict: Verdict) -> MemberState:
 
 @lru_cache(maxsize=16)
 def _keyspace_ring_layouts(
-    owners: tuple[TokenOwner, ...], keyspaces: tuple[tuple[str, Factors | None], ...]
+    owners: tuple[TokenOwner, ...], keyspaces: tuple[tuple[str, FactorsByDc | None], ...]
 ) -> dict[str, RingLayout]:
     if not any(node.tokens for node in owners):
         return {}
-    return {name: place(owners, factors) for name, factors in keyspaces if factors}
+    return {name: compute_ring_layout(owners, factors) for name, factors in keyspaces if factors}
 
 
 def _node_detail_rows(reply: NodeReport) -> Iterator[DetailRow]:
@@ -264,10 +264,10 @@ def _node_detail_rows(reply: NodeReport) -> Iterator[DetailRow]:
         yield "ring state", own.status.lower()
         yield "schema", (own.schema or "")[:8]
         if own.load and own.load.replace(".", "").replace("E", "").isdecimal():
-            yield "data size", size(float(own.load))
+            yield "data size", format_bytes(float(own.load))
     if node and node.tokens:
         yield "tokens", f"{len(node.tokens):,}"
-    if estimated := sorted(name for name in reply.down if reply.verdicts[name].estimated):
+    if estimated := sorted(name for name in reply.down_peers if reply.verdicts[name].estimated):
         yield "estimated down", joined(estimated)
     yield "version", reply.topology.version
 
@@ -275,4 +275,6 @@ def _node_detail_rows(reply: NodeReport) -> Iterator[DetailRow]:
 def open_engine(scheme: str, location: str, _on_fact: object) -> CassandraAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
     options = parse_connect_options(scheme, location, PORT, "CASSANDRA", tls=scheme == "cassandras")
-    return CassandraAdapter(options.addresses, Access(options.user, options.password, options.tls))
+    return CassandraAdapter(
+        options.addresses, Credentials(options.user, options.password, options.tls)
+    )

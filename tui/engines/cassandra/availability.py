@@ -14,10 +14,10 @@ from cluster.values.members import NodeId
 from tui.engines.cassandra.liveness import PAUSE_US
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import HIBERNATING, REMOVING, STOPPED
-from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, percent
+from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, format_percent
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
-from tui.engines.grouping import group_pairs, ordered
+from tui.engines.grouping import group_pairs, sort_nodes
 from tui.engines.poller import SlowQueryError
 from tui.view.format import counted, joined, with_verb
 
@@ -56,7 +56,7 @@ ENABLE_GOSSIP: Final = RecoveryAction("run nodetool enablegossip on", "Enable go
 JOIN: Final = RecoveryAction("run nodetool join on", "Join the ring")
 
 
-class Shortage(NamedTuple):
+class ReplicaShortage(NamedTuple):
     """The ranges of some keyspaces that have too few live replicas for a consistency level."""
 
     level: str
@@ -66,51 +66,59 @@ class Shortage(NamedTuple):
     ranges: ReplicaSet
 
 
-def check(state: ClusterState) -> Iterator[CandidateFinding]:
+def check_availability(state: ClusterState) -> Iterator[CandidateFinding]:
     """Yield the findings about availability, most severe first."""
     views = state.views
-    undersized = list(_shortages(state, frozenset()))
+    undersized = list(_find_shortages(state, frozenset()))
     permanent = {(s.dc, s.group.names) for s in undersized}
-    outages: list[tuple[list[Shortage], frozenset[NodeId], list[NodeId]]] = []
+    outages: list[tuple[list[ReplicaShortage], frozenset[NodeId], list[NodeId]]] = []
     for down, coordinators in views.items():
         by_dc = group_pairs(
-            (s.dc, s) for s in _shortages(state, down) if (s.dc, s.group.names) not in permanent
+            (s.dc, s)
+            for s in _find_shortages(state, down)
+            if (s.dc, s.group.names) not in permanent
         )
         through = coordinators if len(views) > 1 else []
-        outages += [(sorted(found, key=_severity), down, through) for found in by_dc.values()]
-    outages.sort(key=lambda outage: _severity(outage[0][0]))
+        outages += [
+            (sorted(found, key=_severity_sort_key), down, through) for found in by_dc.values()
+        ]
+    outages.sort(key=lambda outage: _severity_sort_key(outage[0][0]))
     explained: set[NodeId] = set()
     for number, (shortages, down, through) in enumerate(outages):
         finding = _quorum_finding(state, shortages, down, through)
         explained.update(finding.nodes)
         lasts_us = 0 if down <= state.down else DISAGREEMENT_US
         yield CandidateFinding(finding, lasts_us, number, report_at_once=True)
-    for number, finding in enumerate(_check_factors(state, undersized)):
+    for number, finding in enumerate(_check_replication_factors(state, undersized)):
         yield CandidateFinding(finding, object_id=-1 - number)
-    if dead := ordered(state.down.intersection(state.owners) - explained - state.withdrawn):
+    if dead := sort_nodes(state.down.intersection(state.owners) - explained - state.withdrawn):
         yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(outages)))
-    yield from map(CandidateFinding, (*_check_links(state), *_check_withdrawn_nodes(state)))
+    yield from map(
+        CandidateFinding, (*_check_broken_links(state), *_check_nodes_outside_ring(state))
+    )
     yield from _check_liveness_disagreement(state)
     yield from _check_client_ports(state)
     yield from map(CandidateFinding, _check_dropped_requests(state))
 
 
-def _severity(shortage: Shortage) -> tuple[bool, bool, float]:
+def _severity_sort_key(shortage: ReplicaShortage) -> tuple[bool, bool, float]:
     """Return a key that sorts the worst effect on applications first."""
-    return shortage.group.is_auth, shortage.dc != ANY_DC, -shortage.ranges.share
+    return shortage.group.is_system_auth, shortage.dc != ANY_DC, -shortage.ranges.share
 
 
-def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortage]:
+def _find_shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[ReplicaShortage]:
     live = state.owners.keys() - down
     for group in state.groups:
-        for level, dc, needed in state.levels(group):
+        for level, dc, needed in state.levels_to_check(group):
             counted_nodes = {name for name in live if dc in (ANY_DC, state.owners[name].dc)}
             ranges = under_replicated_ranges(group.layout, counted_nodes, needed)
             if ranges.share:
-                yield Shortage(level, dc, group, ranges)
+                yield ReplicaShortage(level, dc, group, ranges)
 
 
-def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Iterator[Finding]:
+def _check_replication_factors(
+    state: ClusterState, shortages: Sequence[ReplicaShortage]
+) -> Iterator[Finding]:
     """Report the keyspaces whose replication factor exceeds the number of nodes. `status` fails
     only if a quorum is impossible.
     """
@@ -125,7 +133,7 @@ def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Itera
         ]
         if not excess:
             continue
-        worst = next((shortage for shortage in undersized if shortage.group is group), None)
+        worst = next((shortage for shortage in shortages if shortage.group is group), None)
         scope = f" in {worst.dc}" if worst and worst.dc else ""
         yield Finding(
             "queries-refused" if worst else "replicas-reduced",
@@ -138,23 +146,23 @@ def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Itera
 
 def _quorum_finding(
     state: ClusterState,
-    shortages: Sequence[Shortage],
+    shortages: Sequence[ReplicaShortage],
     down: frozenset[NodeId],
     coordinators: list[NodeId],
 ) -> Finding:
     """Describe the keyspaces for which one consistency level fails. The first one is the worst."""
     level, dc, group, ranges = shortages[0]
     involved = frozenset[NodeId]().union(*(shortage.ranges.nodes for shortage in shortages))
-    names = ordered([n for n in involved & down if dc in (ANY_DC, state.owners[n].dc)])
+    names = sort_nodes([n for n in involved & down if dc in (ANY_DC, state.owners[n].dc)])
     rings = tuple(name for shortage in shortages for name in shortage.group.names)
-    others = [shortage for shortage in shortages[1:] if not shortage.group.is_auth]
+    others = [shortage for shortage in shortages[1:] if not shortage.group.is_system_auth]
     more = sum(len(shortage.group.names) for shortage in others)
     scope = f" in {dc}" if dc else ""
     scope += f" through {joined(coordinators, 2)}" if coordinators else ""
-    start = f"{level} fails{scope} for {percent(ranges.share)} of"
+    start = f"{level} fails{scope} for {format_percent(ranges.share)} of"
     impact = f"{start} {group.label}"
     if more == 1:
-        impact += f" and {percent(others[0].ranges.share)} of {others[0].group.names[0]}"
+        impact += f" and {format_percent(others[0].ranges.share)} of {others[0].group.names[0]}"
     elif more:
         impact += f" and parts of {more:,} more"
     more += len(group.names) - 1
@@ -165,9 +173,9 @@ def _quorum_finding(
     cause = f"{brief} ({_describe_dcs_and_racks(state, names)})"
     live = state.owners.keys() - state.down
     if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
-        impact += f", and {percent(lost)} of {group.names[0]} has no live replica"
-    if any(shortage.group.is_auth for shortage in shortages):
-        cause += f", so logins can {'fail' if group.is_auth else 'fail too'}"
+        impact += f", and {format_percent(lost)} of {group.names[0]} has no live replica"
+    if any(shortage.group.is_system_auth for shortage in shortages):
+        cause += f", so logins can {'fail' if group.is_system_auth else 'fail too'}"
     first = step = _recovery_advice(state, names, coordinators)
     fixable = [name for name in names if name in state.down or name in state.withdrawn]
     actions = {recovery_action_of(state, name) for name in names}
@@ -178,7 +186,7 @@ def _quorum_finding(
     return Finding(
         "queries-refused", impact, cause, names,
         must_start=tuple(n for n in stopped if recovery_action_of(state, n) in (START, RESTART)),
-        next_step=step + _stop_note(state, names), first_step=first, short=short, short_cause=brief,
+        next_step=step + _gossip_status_advice(state, names), first_step=first, short=short, short_cause=brief,
         subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
         short_step=_short_recovery_advice(state, fixable) if fixable else LINK_STEP,
     )  # fmt: skip
@@ -199,19 +207,19 @@ def _dead_owner_finding(
     for group in state.groups:
         ranges = under_replicated_ranges(group.layout, live, len(group.layout.owners[0]))
         if not ranges.nodes.isdisjoint(dead):
-            impact = f"{percent(ranges.share)} of {group.label} has a replica down"
+            impact = f"{format_percent(ranges.share)} of {group.label} has a replica down"
             rings = group.names
             break
     first = step = _recovery_advice(state, dead)
     can_be_lost = [n for n in dead if recovery_action_of(state, n) in (START, START_OR_RECONNECT)]
-    if can_be_lost and not clients_fail and not state.unlisted_peers():
+    if can_be_lost and not clients_fail and not state.peers_not_in_ring():
         name = can_be_lost[0]
         step += (
             f"; if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, start an "
             f"empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
             "and then run nodetool repair --full on the new node"
         )
-    step += _stop_note(state, dead)
+    step += _gossip_status_advice(state, dead)
     return Finding(
         "copies-missing", impact, cause, dead, next_step=step, first_step=first,
         short_step=_short_recovery_advice(state, dead), short_cause=brief, subcode="dead-owner",
@@ -219,9 +227,9 @@ def _dead_owner_finding(
     )  # fmt: skip
 
 
-def _stop_note(state: ClusterState, names: Collection[NodeId]) -> str:
+def _gossip_status_advice(state: ClusterState, names: Collection[NodeId]) -> str:
     """Return the checks for the nodes whose gossip status has several causes."""
-    statuses = {state.status_of(name) for name in names if name not in state.withdrawn}
+    statuses = {state.gossip_status_of(name) for name in names if name not in state.withdrawn}
     notes = {
         STOPPED: "a node also announces its shutdown after a disk error, so check its log and free space first",
         HIBERNATING: "if nodetool netstats shows no replacement there, check whether the node was started with -Dcassandra.join_ring=false",
@@ -229,19 +237,19 @@ def _stop_note(state: ClusterState, names: Collection[NodeId]) -> str:
     return "".join(f"; {note}" for status, note in notes.items() if status in statuses)
 
 
-def _check_links(state: ClusterState) -> Iterator[Finding]:
+def _check_broken_links(state: ClusterState) -> Iterator[Finding]:
     if links := state.broken_links:
         more = f", and on {counted(len(links) - 1, 'other link')}" if len(links) > 1 else ""
         yield Finding(
             "links-missing", f"Requests between {joined(links[0])} time out{more}",
             "the nodes consider each other up, but their messages aren't sent",
-            ordered({name for link in links for name in link}), next_step=LINK_CAUSES,
+            sort_nodes({name for link in links for name in link}), next_step=LINK_CAUSES,
             short_cause="messages aren't sent", short_step=LINK_STEP, subcode="link-broken",
         )  # fmt: skip
 
 
 def _check_dropped_requests(state: ClusterState) -> Iterator[Finding]:
-    if names := ordered([name for name, report in state.reports.items() if report.drops]):
+    if names := sort_nodes([name for name, report in state.reports.items() if report.drops]):
         yield Finding(
             "answers-slow", "Requests can time out",
             f"{with_verb(names, 'drops', 'drop')} expired messages from other nodes", names,
@@ -252,12 +260,12 @@ def _check_dropped_requests(state: ClusterState) -> Iterator[Finding]:
         )  # fmt: skip
 
 
-def _check_withdrawn_nodes(state: ClusterState) -> Iterator[Finding]:
+def _check_nodes_outside_ring(state: ClusterState) -> Iterator[Finding]:
     for status, cause, subcode in (
         (STOPPED, "gossip is disabled", "gossip-disabled"),
         (HIBERNATING, "it was started without joining the ring", "ring-not-joined"),
     ):
-        if names := ordered([n for n in state.withdrawn if state.status_of(n) == status]):
+        if names := sort_nodes([n for n in state.withdrawn if state.gossip_status_of(n) == status]):
             yield Finding(
                 "copies-missing", f"Other nodes don't use the replicas on {joined(names)}", cause,
                 names, next_step=_recovery_advice(state, names), subcode=subcode,
@@ -268,7 +276,9 @@ def _check_withdrawn_nodes(state: ClusterState) -> Iterator[Finding]:
 def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report running nodes that other nodes consider down."""
     explained = state.down | state.withdrawn
-    accusers = group_pairs((ordered(r.down - explained), n) for n, r in state.reports.items())
+    accusers = group_pairs(
+        (sort_nodes(r.down_peers - explained), n) for n, r in state.reports.items()
+    )
     accusers.pop((), None)
     if not accusers:
         return
@@ -283,7 +293,7 @@ def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFindi
         for peer in accused
     ):
         cause += f" ({ESTIMATE_NOTE})"
-    involved = ordered({n for accused, names in accusers.items() for n in (*accused, *names)})
+    involved = sort_nodes({n for accused, names in accusers.items() for n in (*accused, *names)})
     finding = Finding(
         "links-missing", "Nodes disagree about who is up", cause, involved,
         next_step=f"if this persists, {LINK_CAUSES}", short_step=LINK_STEP, subcode="up-down-differ",
@@ -293,7 +303,9 @@ def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFindi
 
 def unresponsive_owners(state: ClusterState, kind: PollErrorKind) -> tuple[NodeId, ...]:
     """Return the owners that no node considers down, although polling them fails in one way."""
-    return ordered([n for n in state.owners.keys() - state.down if state.failure_of(n) == kind])
+    return sort_nodes(
+        [n for n in state.owners.keys() - state.down if state.error_kind_of(n) == kind]
+    )
 
 
 def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
@@ -352,7 +364,7 @@ def _describe_dcs_and_racks(state: ClusterState, names: Collection[NodeId]) -> s
 
 def recovery_action_of(state: ClusterState, name: NodeId) -> RecoveryAction:
     """Return the action that brings back a node that its peers consider down."""
-    kind, status = state.failure_of(name), state.status_of(name)
+    kind, status = state.error_kind_of(name), state.gossip_status_of(name)
     if name in state.withdrawn:
         return ENABLE_GOSSIP if status == STOPPED else JOIN
     if status == REMOVING:
@@ -379,7 +391,10 @@ def _recovery_advice(
         source = joined([*observers], 3)
         verbs[RECONNECT] = f"check the connection from {source} to the storage port of"
     step = ", and ".join(f"{verbs[action]} {joined(nodes)}" for action, nodes in steps.items())
-    if (newcomers := state.unlisted_peers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
+    if (newcomers := state.peers_not_in_ring()) and not steps.keys() <= {
+        RECONNECT,
+        AWAIT_REPLACEMENT,
+    }:
         return f"unless {with_verb(newcomers, 'is', 'are')} starting as a replacement, {step}"
     return step
 
@@ -387,6 +402,6 @@ def _recovery_advice(
 def _short_recovery_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
     if len(step := _recovery_advice(state, names)) <= SHORT_STEP_MAX:
         return step
-    if newcomers := state.unlisted_peers():
+    if newcomers := state.peers_not_in_ring():
         return f"check whether {newcomers[0]} is a replacement"
     return f"bring {joined([*names], 3)} back"

@@ -19,8 +19,8 @@ from tui.engines.cassandra.connection import (
     INVALID_QUERY,
     MINIMUM,
     UNAUTHORIZED,
-    Access,
     Connection,
+    Credentials,
     QueryError,
 )
 from tui.engines.cassandra.links import LinkTracker
@@ -37,6 +37,7 @@ from tui.engines.cassandra.replies import (
     HintRow,
     InboundRow,
     KeyspaceRow,
+    Liveness,
     LocalRow,
     NodeReport,
     OutboundRow,
@@ -45,14 +46,13 @@ from tui.engines.cassandra.replies import (
     SettingRow,
     StreamRow,
     Topology,
-    Verdict,
     VersionRow,
     decode_rows,
     parse_duration_us,
-    parse_names,
-    parse_release,
+    parse_major_minor,
+    parse_name_list,
     parse_tokens,
-    probe_conditions,
+    probe_where_clauses,
 )
 from tui.engines.errors import PollError, SystemWording, classify_connection_error
 from tui.engines.poller import Endpoint, SlowQueryError
@@ -76,7 +76,7 @@ class NodeNames:
     def __init__(self) -> None:
         self._shared_hosts: set[str] = set()
 
-    def learn(self, members: Iterable[GossipRow]) -> None:
+    def record_shared_hosts(self, members: Iterable[GossipRow]) -> None:
         counts = Counter(_canonical_ip(row.address) for row in members)
         self._shared_hosts |= {host for host, count in counts.items() if count > 1}
 
@@ -88,7 +88,9 @@ class NodeNames:
 class CassandraClient:
     """A client for one Cassandra node."""
 
-    def __init__(self, endpoint: Endpoint[NodeReport], access: Access, names: NodeNames) -> None:
+    def __init__(
+        self, endpoint: Endpoint[NodeReport], access: Credentials, names: NodeNames
+    ) -> None:
         self._names = names
         self._address = endpoint.address
         self._access = access
@@ -110,7 +112,9 @@ class CassandraClient:
         if self._conditions and self._endpoint.primary:
             await self.close()
         is_new = self._connection is None
-        connection = self._connection or Connection(self._address, self._on_event, self._on_change)
+        connection = self._connection or Connection(
+            self._address, self._on_server_event, self._on_change
+        )
         self._connection = connection
         try:
             if is_new:
@@ -119,7 +123,9 @@ class CassandraClient:
                 await self._check_version(connection)
                 self._conditions = {}
                 if not self._endpoint.primary:
-                    self._conditions = probe_conditions(*await self._read(connection, LocalRow))
+                    self._conditions = probe_where_clauses(
+                        *await self._read_table(connection, LocalRow)
+                    )
             return await self._read_node(connection)
         except QueryError as error:
             reason = (
@@ -135,31 +141,31 @@ class CassandraClient:
             ) from None
 
     async def _check_version(self, connection: Connection) -> None:
-        (row,) = await self._read(connection, VersionRow)
-        if () < parse_release(row.release_version) < KNOWN_RELEASES[0]:
+        (row,) = await self._read_table(connection, VersionRow)
+        if () < parse_major_minor(row.release_version) < KNOWN_RELEASES[0]:
             detail = f"{self._address} reports version {row.release_version}; {MINIMUM}"
             raise PollError("wrong-protocol", detail)
 
-    def _on_event(self, change: str, host: str, port: int) -> None:
-        if change in ("UP", "DOWN"):
+    def _on_server_event(self, change_type: str, host: str, port: int) -> None:
+        if change_type in ("UP", "DOWN"):
             address = format_address(_canonical_ip(host), port)
-            self._liveness.record_event(address, change == "UP", clock.now())
+            self._liveness.record_status_change(address, change_type == "UP", clock.now())
         self._on_change()
 
-    async def _read(self, connection: Connection, row: type[Row]) -> tuple[Row, ...]:
+    async def _read_table(self, connection: Connection, row_type: type[Row]) -> tuple[Row, ...]:
         """Read the rows of one table. If the table is optional, and it is missing or the user lacks
         permission to read it, return no rows.
         """
-        table, statement = TABLES[row], ALLOWED[row] + self._conditions.get(row, "")
-        if row in (PeerRow, InboundRow) and self._conditions:
+        table, statement = TABLES[row_type], ALLOWED[row_type] + self._conditions.get(row_type, "")
+        if row_type in (PeerRow, InboundRow) and self._conditions:
             return ()
         try:
-            rows = decode_rows(row, await connection.query(statement))
+            rows = decode_rows(row_type, await connection.query(statement))
         except QueryError as error:
             if error.lacks_auth_replicas or error.code not in (UNAUTHORIZED, INVALID_QUERY):
                 raise
             denied = error.code == UNAUTHORIZED
-            if row in OPTIONAL:
+            if row_type in OPTIONAL:
                 self._unread[table] = (
                     "permission denied" if denied else f"the node replied: {error}"
                 )
@@ -194,16 +200,16 @@ class CassandraClient:
 
     async def _read_node(self, connection: Connection) -> NodeReport:
         began_at = clock.now()
-        query = self._gossip_query or asyncio.create_task(self._read(connection, GossipRow))
+        query = self._gossip_query or asyncio.create_task(self._read_table(connection, GossipRow))
         self._gossip_query = query
         outbound_rows, inbound_rows, hint_rows, stream_rows = await asyncio.gather(
-            self._read(connection, OutboundRow),
-            self._read(connection, InboundRow),
-            self._read(connection, HintRow),
-            self._read(connection, StreamRow),
+            self._read_table(connection, OutboundRow),
+            self._read_table(connection, InboundRow),
+            self._read_table(connection, HintRow),
+            self._read_table(connection, StreamRow),
         )
         members = await self._await_gossip(query)
-        self._names.learn(members)
+        self._names.record_shared_hosts(members)
         name_of = self._names.name_of
         gossip = {name_of(row.address, row.port): _normalize_client_address(row) for row in members}
         at, membership = clock.now(), {n: (row.status, row.schema) for n, row in gossip.items()}
@@ -216,16 +222,16 @@ class CassandraClient:
         hints = {name_of(r.address, r.port): r for r in hint_rows if r.address and r.port}
         self._liveness.drop_unlisted_members(gossip)
         if at - began_at > CONFIRM_US:
-            self._liveness.restart_timers(at)
+            self._liveness.reset_heartbeat_timers(at)
         owners = {node.name for node in self._topology.owners}
         verdicts = {
-            name: self._liveness.opinion_of(name, row, hints.get(name), at)
+            name: self._liveness.liveness_of(name, row, hints.get(name), at)
             for name, row in gossip.items()
             if row.status not in DEPARTED and (row.status or name in owners)
         }
-        verdicts[self._topology.name] = Verdict(True)
+        verdicts[self._topology.name] = Liveness(True)
         streams = tuple(
-            (tuple(sorted(name_of(*_parse_address(peer)) for peer in row.peers or ())), row)
+            (tuple(sorted(name_of(*_parse_host_and_port(peer)) for peer in row.peers or ())), row)
             for row in stream_rows
         )
         return NodeReport(
@@ -246,10 +252,10 @@ class CassandraClient:
     async def _read_topology(self, connection: Connection) -> Topology:
         name_of = self._names.name_of
         (local,), peers, keyspaces, setting_rows = await asyncio.gather(
-            self._read(connection, LocalRow),
-            self._read(connection, PeerRow),
-            self._read(connection, KeyspaceRow),
-            self._read(connection, SettingRow),
+            self._read_table(connection, LocalRow),
+            self._read_table(connection, PeerRow),
+            self._read_table(connection, KeyspaceRow),
+            self._read_table(connection, SettingRow),
         )
         partitioner = local.partitioner.rpartition(".")[2]
         own = PeerRow(
@@ -280,7 +286,7 @@ class CassandraClient:
             tuple((name, factors[name]) for name in sorted(factors)),
             settings.get("hinted_handoff_enabled") != "false",
             parse_duration_us(settings.get("max_hint_window", "")),
-            parse_names(settings.get("hinted_handoff_disabled_datacenters", "")),
+            parse_name_list(settings.get("hinted_handoff_disabled_datacenters", "")),
             settings.get("auth_read_consistency_level", "LOCAL_QUORUM").upper(),
         )
 
@@ -307,15 +313,15 @@ def _canonical_ip(host: str) -> str:
     return str(ip_address(host.strip("[]").partition("%")[0]))
 
 
-def _parse_address(text: str) -> tuple[str, int]:
+def _parse_host_and_port(text: str) -> tuple[str, int]:
     """Split Java's form of a socket address, which is `[NAME/]IP:PORT`."""
     host, _, port = text.rpartition("/")[2].rpartition(":")
     return host, int(port)
 
 
 @lru_cache(maxsize=4_096)
-def _client_address(text: str) -> Address:
-    host, port = _parse_address(text)
+def _parse_client_address(text: str) -> Address:
+    host, port = _parse_host_and_port(text)
     return format_address(_canonical_ip(host), port)
 
 
@@ -323,5 +329,5 @@ def _normalize_client_address(row: GossipRow) -> GossipRow:
     text = row.native_address_and_port
     if not text:
         return row
-    address = _client_address(text)
+    address = _parse_client_address(text)
     return row if address == text else replace(row, native_address_and_port=address)

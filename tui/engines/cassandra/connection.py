@@ -54,7 +54,7 @@ MINIMUM: Final = "masterless requires Cassandra 4.1 or later"
 StreamIdAndMessage = tuple[int, Any]
 
 
-class Access(NamedTuple):
+class Credentials(NamedTuple):
     """The credentials and TLS settings for all nodes."""
 
     user: str = ""
@@ -103,7 +103,7 @@ class Connection:
         self._levels: tuple[int, ...] = LEVELS
         self._failure: Exception | None = None
 
-    async def open(self, access: Access) -> None:
+    async def open(self, access: Credentials) -> None:
         """Connect, log in and subscribe to events."""
         host, _, port = self.address.rpartition(":")
         host = host.strip("[]")
@@ -115,7 +115,7 @@ class Connection:
                 await self._writer.start_tls(access.tls, server_hostname=host)
             except ConnectionResetError:
                 raise ssl.SSLError from None
-        self._receiver = asyncio.create_task(self._receive(reader))
+        self._receiver = asyncio.create_task(self._receive_loop(reader))
         startup = protocol.StartupMessage("3.0.0", {"DRIVER_NAME": "masterless"})
         try:
             response = await self._request(startup)
@@ -129,7 +129,7 @@ class Connection:
             await self._log_in(access)
         await self._request(protocol.RegisterMessage(EVENTS))
 
-    async def _log_in(self, access: Access) -> None:
+    async def _log_in(self, access: Credentials) -> None:
         if not access.user:
             form = f"cassandra{'s' if access.tls else ''}://USER@HOST:PORT"
             detail = f"{self.address} requires a user; use {form} with --password-file FILE"
@@ -166,7 +166,7 @@ class Connection:
 
     async def _request(self, message: object) -> Any:
         if self._failure is not None or self._writer is None:
-            raise self._failure or _reset()
+            raise self._failure or _reset_error()
         stream = self._stream = (self._stream + 1) % STREAMS
         future = self._pending[stream] = asyncio.get_running_loop().create_future()
         encode = protocol.ProtocolHandler.encode_message
@@ -175,10 +175,10 @@ class Connection:
         if isinstance(response, protocol.ErrorMessage):
             raise QueryError(response.code, response.message)
         if response is None:
-            raise self._failure or _reset()
+            raise self._failure or _reset_error()
         return response
 
-    async def _receive(self, reader: asyncio.StreamReader) -> None:
+    async def _receive_loop(self, reader: asyncio.StreamReader) -> None:
         try:
             while True:
                 stream, message = await _read_message(reader)
@@ -188,10 +188,12 @@ class Connection:
                 elif (future := self._pending.pop(stream, None)) and not future.done():
                     future.set_result(message)
         except Exception as error:
-            self._fail(_reset() if isinstance(error, asyncio.IncompleteReadError) else error)
+            self._fail_pending_requests(
+                _reset_error() if isinstance(error, asyncio.IncompleteReadError) else error
+            )
             self._on_close()
 
-    def _fail(self, error: Exception) -> None:
+    def _fail_pending_requests(self, error: Exception) -> None:
         self._failure = self._failure or error
         for future in self._pending.values():
             if not future.done():
@@ -199,7 +201,7 @@ class Connection:
         self._pending.clear()
 
     async def close(self) -> None:
-        self._fail(_reset())
+        self._fail_pending_requests(_reset_error())
         if self._writer is not None:
             self._writer.transport.abort()
         await cancel_and_wait(self._receiver)
@@ -219,5 +221,5 @@ async def _read_message(reader: asyncio.StreamReader) -> StreamIdAndMessage:
     return stream, decode(VERSION, *FEATURES, {}, stream, flags, opcode, body, None, None)
 
 
-def _reset() -> ConnectionResetError:
+def _reset_error() -> ConnectionResetError:
     return ConnectionResetError(errno.ECONNRESET, "connection closed")

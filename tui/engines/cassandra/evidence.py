@@ -12,44 +12,46 @@ from tui.engines.cassandra.replies import (
     KNOWN_RELEASES,
     KNOWN_STATUSES,
     RING_CHANGES,
-    parse_release,
+    parse_major_minor,
 )
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.cassandra.streams import operation_name
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
 
 
-def evidence_of(state: ClusterState) -> Evidence:
-    members = () if _unknown_versions(state) else ordered(state.members)
-    probed = ordered(state.reports.keys() - state.compared.keys())
-    return Evidence(members, (*_keyspaces(state), *_operations(state)), probed=probed)
+def collect_evidence(state: ClusterState) -> Evidence:
+    members = () if _unknown_versions(state) else sort_nodes(state.members)
+    probed = sort_nodes(state.reports.keys() - state.compared.keys())
+    return Evidence(
+        members, (*_keyspace_requirements(state), *_operation_requirements(state)), probed=probed
+    )
 
 
-def _keyspaces(state: ClusterState) -> Iterator[Requirement]:
-    usable = ordered(state.owners.keys() - state.down - state.withdrawn)
+def _keyspace_requirements(state: ClusterState) -> Iterator[Requirement]:
+    usable = sort_nodes(state.owners.keys() - state.down - state.withdrawn)
     for group in state.groups:
-        for level, dc, needed in state.levels(group):
+        for level, dc, needed in state.levels_to_check(group):
             subject = f"{group.label} at {level}{f' in {dc}' if dc else ''}"
             nodes = tuple(name for name in usable if dc in (ANY_DC, state.owners[name].dc))
-            if group.is_auth:
+            if group.is_system_auth:
                 yield Requirement("system-data", f"logins ({subject})", nodes, needed, group.layout)
             else:
                 yield Requirement("data", subject, nodes, needed, group.layout)
 
 
-def _operations(state: ClusterState) -> Iterator[Requirement]:
+def _operation_requirements(state: ClusterState) -> Iterator[Requirement]:
     """Yield the changes of the ring and the other streams. A change needs all owners until its
     streams show which ones take part.
     """
     streams = {
-        (ordered({name, *peers}), operation_name(row))
+        (sort_nodes({name, *peers}), operation_name(row))
         for name, peers, row in state.streams()
         if row.active
     }
     operations: dict[str, set[NodeId]] = {}
-    for name in ordered(state.members - state.withdrawn):
-        if change := RING_CHANGES.get(state.status_of(name)):
+    for name in sort_nodes(state.members - state.withdrawn):
+        if change := RING_CHANGES.get(state.gossip_status_of(name)):
             own = {stream for stream in streams if name in stream[0]}
             partners = {node for nodes, _ in own for node in nodes}
             partners = partners or state.owners.keys() - state.down
@@ -60,12 +62,14 @@ def _operations(state: ClusterState) -> Iterator[Requirement]:
     for nodes, operation in sorted(streams):
         operations.setdefault(f"the {operation} streams", set()).update(nodes)
     for subject, needed in operations.items():
-        yield Requirement("operation", subject, ordered(needed), len(needed))
+        yield Requirement("operation", subject, sort_nodes(needed), len(needed))
 
 
 def _unknown_versions(state: ClusterState) -> list[str]:
     versions = {report.topology.version for report in state.reports.values()}
-    return sorted(version for version in versions if parse_release(version) not in KNOWN_RELEASES)
+    return sorted(
+        version for version in versions if parse_major_minor(version) not in KNOWN_RELEASES
+    )
 
 
 def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
@@ -89,8 +93,8 @@ def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
         yield SkippedCheck(keyspaces, "the replication strategy is not supported")
     for version in _unknown_versions(state):
         yield SkippedCheck("the cluster metadata", f"masterless doesn't know Cassandra {version}")
-    for name in ordered(state.members - state.down):
-        if (status := state.status_of(name)) not in KNOWN_STATUSES:
+    for name in sort_nodes(state.members - state.down):
+        if (status := state.gossip_status_of(name)) not in KNOWN_STATUSES:
             reason = (
                 f'its gossip status "{status}" is unknown' if status else "it has no gossip status"
             )

@@ -11,9 +11,9 @@ from cluster.values.members import NodeId
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import to_epoch_us
-from tui.engines.cassandra.state import ClusterState, percent
+from tui.engines.cassandra.state import ClusterState, format_percent
 from tui.engines.findings import CandidateFinding
-from tui.engines.grouping import group_pairs, ordered
+from tui.engines.grouping import group_pairs, sort_nodes
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.ring_ranges import ownership_fractions
 
@@ -27,12 +27,12 @@ UNEVEN_RATIO: Final = 1.5
 """The ratio of the largest to the smallest share in a data centre at which ownership is uneven."""
 
 
-def check(state: ClusterState) -> Iterator[CandidateFinding]:
+def check_health(state: ClusterState) -> Iterator[CandidateFinding]:
     for finding in (*_check_token_maps(state), *_check_schema(state)):
         yield CandidateFinding(finding, CONVERGES_US)
     findings = (
         *_check_other_clusters(state), *_check_hint_storage(state), *_check_hint_backlog(state),
-        *streams.check(state), *_check_login_replicas(state), *_check_ownership_balance(state),
+        *streams.check_streams(state), *_check_login_replicas(state), *_check_ownership_balance(state),
     )  # fmt: skip
     yield from map(CandidateFinding, findings)
 
@@ -44,7 +44,7 @@ def _check_other_clusters(state: ClusterState) -> Iterator[Finding]:
     for names in state.other_clusters:
         yield Finding(
             "unconnected", f"{with_verb(names, 'forms', 'form')} a separate cluster",
-            f"it has no member in common with that of {joined(ordered(state.members))}", names,
+            f"it has no member in common with that of {joined(sort_nodes(state.members))}", names,
             next_step="check the listed addresses, and compare cluster_name and the seeds in "
             "cassandra.yaml; don't only correct the seeds, because the rings would merge without "
             "their data; to move a node, export its data, empty its data directories, and start it "
@@ -57,7 +57,9 @@ def _check_other_clusters(state: ClusterState) -> Iterator[Finding]:
 def _check_login_replicas(state: ClusterState) -> Iterator[Finding]:
     for group in state.groups:
         replicas = sum(factor for _, factor in group.factors)
-        if group.is_auth and state.levels(group)[0].needed == replicas < min(3, len(state.owners)):
+        if group.is_system_auth and state.levels_to_check(group)[0].needed == replicas < min(
+            3, len(state.owners)
+        ):
             yield Finding(
                 "no-failure-margin", "Logins fail if one node stops",
                 f"system_auth has {counted(replicas, 'replica')}", alarm=False, rings=group.names,
@@ -72,7 +74,7 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
     others = [name for name, report in state.compared.items() if report.topology.owners != common]
     if others:
         listed = {node for name in others for node in state.reports[name].topology.owners}
-        disputed = ordered({node.name for node in listed.symmetric_difference(common)})
+        disputed = sort_nodes({node.name for node in listed.symmetric_difference(common)})
         yield Finding(
             "owners-disagree", "Requests can reach the wrong replicas",
             f"{with_verb(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
@@ -89,14 +91,14 @@ def _restart_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
 
 
 def _check_schema(state: ClusterState) -> Iterator[Finding]:
-    live = ordered(state.owners.keys() - state.down)
+    live = sort_nodes(state.owners.keys() - state.down)
     versions = group_pairs(
         (row.schema, n) for n in live if (row := state.gossip.get(n)) and row.schema
     )
     if len(versions) < 2:
         return
     groups = sorted(versions.items(), key=lambda entry: -len(entry[1]))
-    others = ordered([name for _, names in groups[1:] for name in names])
+    others = sort_nodes([name for _, names in groups[1:] for name in names])
     cause = ", ".join(f"{with_verb(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
     if any(state.views):
         short_step = "first bring all nodes up"
@@ -111,14 +113,14 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
     )  # fmt: skip
 
 
-def members_past_hint_window(state: ClusterState) -> dict[NodeId, int]:
+def exceeded_hint_windows_us(state: ClusterState) -> dict[NodeId, int]:
     """Return the members that have been down for so long that a node no longer stores hints for
     them. The result maps each member to the hint window in microseconds.
     """
     expired: dict[NodeId, int] = {}
     for report in state.reports.values():
         window_us = report.topology.hint_window_us
-        for name in report.down.intersection(state.owners) if window_us else ():
+        for name in report.down_peers.intersection(state.owners) if window_us else ():
             hints = report.hints.get(name)
             starts = (report.verdicts[name].since, to_epoch_us(hints.oldest) if hints else 0)
             if any(start and state.at - start > window_us for start in starts):
@@ -127,8 +129,8 @@ def members_past_hint_window(state: ClusterState) -> dict[NodeId, int]:
 
 
 def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
-    if expired := members_past_hint_window(state):
-        names = ordered(expired)
+    if expired := exceeded_hint_windows_us(state):
+        names = sort_nodes(expired)
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
             f"{with_verb(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
@@ -143,7 +145,7 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
         elif report.topology.unhinted_dcs:
             disabled.setdefault(report.topology.unhinted_dcs, []).append(name)
     for dcs, names in disabled.items():
-        down = ordered(
+        down = sort_nodes(
             [n for n in state.down.intersection(state.owners) if not dcs or state.owners[n].dc in dcs]
         )  # fmt: skip
         commands = [f"nodetool enablehintsfordc {dc}" for dc in dcs] or ["nodetool enablehandoff"]
@@ -165,14 +167,14 @@ def _repair_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
 
 def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
     targets = {name for report in state.reports.values() for name in report.hints}
-    for target in ordered(targets & state.members):
+    for target in sort_nodes(targets & state.members):
         rows = {n: r.hints[target] for n, r in state.reports.items() if target in r.hints}
         files = sum(row.files for row in rows.values())
         age_us = state.at - min(to_epoch_us(row.oldest) for row in rows.values())
         if age_us < HINTS_OLD_US and max(row.files for row in rows.values()) < HINT_FILES_MANY:
             continue
         holders = tuple(rows)
-        if any(target in report.down for report in state.reports.values()):
+        if any(target in report.down_peers for report in state.reports.values()):
             impact = f"Hints for {target} are piling up"
             short_step = f"bring {target} back"
             if state.replacement_of(target):
@@ -196,16 +198,14 @@ def _check_ownership_balance(state: ClusterState) -> Iterator[Finding]:
     worst: tuple[float, Finding] | None = None
     for group in state.groups:
         owned = ownership_fractions(group.layout)
-        for dc, factor in group.factors if not group.is_auth else ():
+        for dc, factor in group.factors if not group.is_system_auth else ():
             names = [name for name, node in state.owners.items() if dc in (ANY_DC, node.dc)]
             if not names:
                 continue
             least, most = min(names, key=owned.__getitem__), max(names, key=owned.__getitem__)
             ratio = owned[most] / max(owned[least], 1e-9)
             if ratio >= UNEVEN_RATIO and (worst is None or ratio > worst[0]):
-                cause = (
-                    f"{most} owns {percent(owned[most])} and {least} owns {percent(owned[least])}"
-                )
+                cause = f"{most} owns {format_percent(owned[most])} and {least} owns {format_percent(owned[least])}"
                 worst = ratio, Finding(
                     "uneven-ownership", f"Ownership of {group.label} is uneven{f' in {dc}' if dc else ''}",
                     cause, (most, least), alarm=False, subcode="tokens", link="ring",

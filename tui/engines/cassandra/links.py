@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.values.members import NodeId
 from tui.engines.cassandra.replies import OutboundRow
 
@@ -28,24 +29,24 @@ class LinkTracker:
         """The reading and the time at which each queue was first seen with messages."""
         self._previous: Mapping[NodeId, OutboundRow] = {}
 
-    def update(self, outbound: Mapping[NodeId, OutboundRow], at: int) -> IsBrokenByPeer:
+    def update(self, outbound: Mapping[NodeId, OutboundRow], now: TimeUs) -> IsBrokenByPeer:
         """Record one reading, and return the value of `NodeReport.links`."""
         waiting, links = {}, {}
         for name, row in outbound.items():
             connects = row.successful_connection_attempts
             if not row.pending_bytes or row.active_connections > 2:
                 continue
-            first, since = self._waiting.get(name, (row, at))
+            first, since = self._waiting.get(name, (row, now))
             if first.successful_connection_attempts != connects:
-                first, since = row, at
+                first, since = row, now
             waiting[name] = first, since
             retries = row.connection_attempts > first.connection_attempts
             # A busy node always has some messages in its queues, but it also sends them.
             is_stalled = row.sent_count == self._previous.get(name, row).sent_count
             expires = is_stalled and row.expired_count > first.expired_count
-            if (retries or expires) and at - since >= BROKEN_US:
+            if (retries or expires) and now - since >= BROKEN_US:
                 links[name] = True
-            elif row.connection_attempts > connects and at - since < RETRY_US:
+            elif row.connection_attempts > connects and now - since < RETRY_US:
                 links |= {name: False} if is_stalled or row.active_connections < 2 else {}
         self._waiting, self._previous = waiting, outbound
         return links

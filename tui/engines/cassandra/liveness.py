@@ -18,14 +18,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.replies import (
     MARKED_DOWN,
     STOPPED,
     GossipRow,
     HintRow,
+    Liveness,
     NodeReport,
-    Verdict,
 )
 from tui.engines.errors import PollError
 
@@ -65,11 +66,11 @@ class PeerLivenessTracker:
     """One node's own verdicts about its peers, collected over one connection to that node."""
 
     def __init__(self) -> None:
-        self._events: dict[Address, Verdict] = {}
+        self._events: dict[Address, Liveness] = {}
         self._heartbeats: dict[NodeId, _Heartbeat] = {}
 
-    def record_event(self, client_address: Address, up: bool, at: int) -> None:
-        self._events[client_address] = Verdict(up, since=at)
+    def record_status_change(self, client_address: Address, is_up: bool, now: TimeUs) -> None:
+        self._events[client_address] = Liveness(is_up, since=now)
 
     def drop_unlisted_members(self, gossip: dict[NodeId, GossipRow]) -> None:
         """Forget the members that the node no longer lists."""
@@ -77,27 +78,29 @@ class PeerLivenessTracker:
         self._events = {a: verdict for a, verdict in self._events.items() if a in addresses}
         self._heartbeats = {n: beat for n, beat in self._heartbeats.items() if n in gossip}
 
-    def restart_timers(self, at: int) -> None:
+    def reset_heartbeat_timers(self, now: TimeUs) -> None:
         """Discount the time for which the node itself was paused, and received no heartbeats."""
-        self._heartbeats = {n: beat._replace(at=at) for n, beat in self._heartbeats.items()}
+        self._heartbeats = {n: beat._replace(at=now) for n, beat in self._heartbeats.items()}
 
-    def opinion_of(self, name: NodeId, row: GossipRow, hints: HintRow | None, at: int) -> Verdict:
+    def liveness_of(
+        self, peer: NodeId, row: GossipRow, hints: HintRow | None, now: TimeUs
+    ) -> Liveness:
         """Return the node's verdict about a peer. Without a verdict, the peer is assumed to be up."""
-        value, beat = (row.generation, row.heartbeat), self._heartbeats.get(name)
+        value, beat = (row.generation, row.heartbeat), self._heartbeats.get(peer)
         if beat is None or beat.value != value:
-            beat = self._heartbeats[name] = _Heartbeat(value, at, advanced=beat is not None)
+            beat = self._heartbeats[peer] = _Heartbeat(value, now, advanced=beat is not None)
         event = self._events.get(row.client_address)
         if row.status in MARKED_DOWN:
-            verdict = Verdict(False, since=event.since if event and not event.up else 0)
+            verdict = Liveness(False, since=event.since if event and not event.up else 0)
         elif hints is not None and hints.status in ("UP", "DOWN"):
             up = hints.status == "UP"
-            verdict = event if event and event.up == up else Verdict(up)
+            verdict = event if event and event.up == up else Liveness(up)
         elif event is not None and row.serves_clients:
             verdict = event
         else:
             # If a peer that serves clients was up during this connection, its failure is an event.
-            verdict = Verdict(True, estimated=not (beat.advanced and row.serves_clients))
-        return verdict._replace(heard_at=beat.at, still_us=at - beat.at, advanced=beat.advanced)
+            verdict = Liveness(True, estimated=not (beat.advanced and row.serves_clients))
+        return verdict._replace(heard_at=beat.at, still_us=now - beat.at, advanced=beat.advanced)
 
 
 class LivenessEstimator:
@@ -107,20 +110,20 @@ class LivenessEstimator:
         self._crashed_at: dict[NodeId, int] = {}
         """The time at which each member stopped responding in a way that suggests a crash."""
 
-    def update(
+    def add_liveness_estimates(
         self,
         reports: Mapping[NodeId, NodeReport],
         errors: Mapping[NodeId, PollError],
-        slow: Collection[NodeId],
-        at: int,
+        slow_nodes: Collection[NodeId],
+        now: TimeUs,
     ) -> dict[NodeId, NodeReport]:
         """Record the results of one poll, and return the reports with estimated verdicts.
 
-        There is no estimate about a `slow` node, or for a node whose gossip is disabled. Such a node
+        There is no estimate about a `slow_nodes` node, or for a node whose gossip is disabled. Such a node
         receives no heartbeats, and keeps its last verdicts.
         """
         self._crashed_at = {
-            name: self._crashed_at.get(name, at)
+            name: self._crashed_at.get(name, now)
             for name, error in errors.items()
             if name in self._crashed_at or error.kind in CRASH_KINDS
         }
@@ -129,35 +132,39 @@ class LivenessEstimator:
             gap_s = max_heartbeat_gap_s(
                 len(report.verdicts), len(self._crashed_at.keys() & report.verdicts)
             )
-            gossips = report.status != STOPPED
+            gossips = report.gossip_status != STOPPED
             verdicts = {
-                name: self._verify_up_verdict(report, name, reports.get(name), gap_s)
-                if verdict.up and name != observer and name not in slow and gossips
+                name: self._verify_peer_is_up(report, name, reports.get(name), gap_s)
+                if verdict.up and name != observer and name not in slow_nodes and gossips
                 else verdict
                 for name, verdict in report.verdicts.items()
             }
             estimated[observer] = replace(report, verdicts=verdicts)
         return estimated
 
-    def _verify_up_verdict(
-        self, report: NodeReport, name: NodeId, peer: NodeReport | None, gap_s: float
-    ) -> Verdict:
-        """Check a verdict that a peer is up. `peer` is the peer's own report, if it responds."""
-        verdict, row = report.verdicts[name], report.gossip[name]
-        if peer is not None:
-            own = peer.gossip.get(name, row)
+    def _verify_peer_is_up(
+        self,
+        report: NodeReport,
+        peer_name: NodeId,
+        peer_report: NodeReport | None,
+        max_gap_s: float,
+    ) -> Liveness:
+        """Check a verdict that a peer is up. `peer_report` is the peer's own report, if it responds."""
+        verdict, row = report.verdicts[peer_name], report.gossip[peer_name]
+        if peer_report is not None:
+            own = peer_report.gossip.get(peer_name, row)
             lag = (own.heartbeat or 0) - (row.heartbeat or 0)
-            if lag < gap_s and (own.generation or 0) <= (row.generation or 0):
+            if lag < max_gap_s and (own.generation or 0) <= (row.generation or 0):
                 return verdict
             # Other gossip state increases the counter too, so the lag is only a rough clock.
-            is_doubtful, is_pending = lag >= 3 * gap_s, True
+            is_doubtful, is_pending = lag >= 3 * max_gap_s, True
         else:
-            crashed_at, link = self._crashed_at.get(name), report.outbound.get(name)
+            crashed_at, link = self._crashed_at.get(peer_name), report.outbound.get(peer_name)
             is_doubtful = not (verdict.advanced or (link and link.active_connections)) or (
                 crashed_at is not None and verdict.heard_at < crashed_at + LAST_HEARTBEAT_US
             )
             is_pending = is_doubtful or not verdict.advanced
-        if verdict.still_us < (CONFIRM_US if is_doubtful else gap_s * 1e6):
+        if verdict.still_us < (CONFIRM_US if is_doubtful else max_gap_s * 1e6):
             return verdict._replace(pending=is_pending)
         is_suspected = not verdict.estimated and verdict.still_us < SUSPECTED_US
-        return Verdict(False, estimated=True, suspected=is_suspected)
+        return Liveness(False, estimated=True, suspected=is_suspected)

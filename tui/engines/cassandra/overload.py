@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from cluster.config import TimeUs
 from tui.engines.cassandra.replies import InboundRow
 
 WATCH_US: Final = 2_000_000
@@ -29,15 +30,15 @@ class DropTracker:
         self._changed_at = 0
         self._events: list[int] = []
 
-    def update(self, inbound: Iterable[InboundRow], at: int) -> IsDropping:
+    def update(self, inbound: Iterable[InboundRow], now: TimeUs) -> IsDropping:
         """Record one reading, and return the value of `NodeReport.drops`."""
         total = sum(row.expired_count for row in inbound)
-        self._events = [time for time in self._events if at - time < RECENT_US]
+        self._events = [time for time in self._events if now - time < RECENT_US]
         has_risen = self._total is not None and total > self._total
-        if has_risen and all(at - time >= BURST_US for time in self._events):
-            self._events.append(at)
+        if has_risen and all(now - time >= BURST_US for time in self._events):
+            self._events.append(now)
         if total != self._total:
-            self._total, self._changed_at = total, at
+            self._total, self._changed_at = total, now
         if len(self._events) > 1:
             return True
-        return None if total and at - self._changed_at < WATCH_US else False
+        return None if total and now - self._changed_at < WATCH_US else False

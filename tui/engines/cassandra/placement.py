@@ -19,13 +19,13 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.checks import quorum_size
 from tui.view.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
-from tui.view.ring_ranges import ranges_below
+from tui.view.ring_ranges import degraded_count_share_and_owners
 
 TERMS: Final = RingTerms("keyspace", "token range", "replica", "partition key", "QUORUM")
 ANY_DC: Final = ""
 """The data centre of a replication factor that applies to the whole cluster."""
 
-Factors = tuple[tuple[str, int], ...]
+FactorsByDc = tuple[tuple[str, int], ...]
 """The replication factor of a keyspace in each data centre, sorted by name."""
 
 
@@ -45,7 +45,7 @@ class ReplicaSet(NamedTuple):
     share: float
 
 
-def parse_replication_factors(replication: Mapping[str, str]) -> Factors | None:
+def parse_replication_factors(replication: Mapping[str, str]) -> FactorsByDc | None:
     """Return the replication factors from a keyspace's replication options. Return None if the
     strategy is unknown or a factor isn't an integer.
     """
@@ -61,7 +61,7 @@ def parse_replication_factors(replication: Mapping[str, str]) -> Factors | None:
 
 
 @lru_cache(maxsize=64)
-def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
+def compute_ring_layout(owners: tuple[TokenOwner, ...], factors: FactorsByDc) -> RingLayout:
     """Compute the ring layout of a keyspace from the token owners and the replication factors."""
     nodes = sorted(owners, key=lambda node: node.name)
     owner_of = {token: index for index, node in enumerate(nodes) for token in node.tokens}
@@ -72,7 +72,7 @@ def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
             i: node.rack if dc else "" for i, node in enumerate(nodes) if dc in (ANY_DC, node.dc)
         }
         tokens = ends if len(racks) == len(nodes) else [t for t in ends if owner_of[t] in racks]
-        chosen = _choose_replicas([owner_of[token] for token in tokens], racks, factor)
+        chosen = _replicas_per_token([owner_of[token] for token in tokens], racks, factor)
         if chosen and tokens is not ends:
             chosen = [chosen[bisect_left(tokens, end) % len(chosen)] for end in ends]
         replicas = [*map(add, replicas, chosen)] or replicas
@@ -85,40 +85,48 @@ def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
     )  # fmt: skip
 
 
-def _choose_replicas(
-    ring: Sequence[int], racks: Mapping[int, str], factor: int
+def _replicas_per_token(
+    token_owners: Sequence[int], rack_by_node: Mapping[int, str], replication_factor: int
 ) -> list[tuple[int, ...]]:
-    """Return the replicas of the range that ends at each token. `ring` has the tokens' owners.
+    """Return the replicas of the range that ends at each token. `token_owners` has the tokens' owners.
 
     The replicas of a range are among its token's owner and the next range's replicas, so only the
     first range needs a walk around the ring.
     """
-    count, repeats = min(factor, len(racks)), factor - len({*racks.values()})
-    replicas: tuple[int, ...] = _walk(ring, racks, count, repeats)
+    count, repeats = (
+        min(replication_factor, len(rack_by_node)),
+        replication_factor - len({*rack_by_node.values()}),
+    )
+    replicas: tuple[int, ...] = _pick_rack_aware_replicas(
+        token_owners, rack_by_node, count, repeats
+    )
     chosen: list[tuple[int, ...]] = []
-    for node in reversed(ring):
-        replicas = _walk((node, *replicas), racks, count, repeats)
+    for node in reversed(token_owners):
+        replicas = _pick_rack_aware_replicas((node, *replicas), rack_by_node, count, repeats)
         chosen.append(replicas)
     return chosen[::-1]
 
 
-def _walk(
-    ring: Iterable[int], racks: Mapping[int, str], count: int, repeats: int
+def _pick_rack_aware_replicas(
+    candidates: Iterable[int],
+    rack_by_node: Mapping[int, str],
+    replica_count: int,
+    max_rack_repeats: int,
 ) -> tuple[int, ...]:
-    """Choose the first `count` nodes as replicas. At most `repeats` of these nodes can be in a rack
+    """Choose the first `replica_count` nodes as replicas. At most `max_rack_repeats` of these nodes can be in a rack
     that already has a replica.
     """
     nodes: list[int] = []
     used: tuple[str, ...] = ()
-    for node in ring:
-        if racks[node] not in used:
-            used += (racks[node],)
-        elif repeats > 0 and node not in nodes:
-            repeats -= 1
+    for node in candidates:
+        if rack_by_node[node] not in used:
+            used += (rack_by_node[node],)
+        elif max_rack_repeats > 0 and node not in nodes:
+            max_rack_repeats -= 1
         else:
             continue
         nodes.append(node)
-        if len(nodes) == count:
+        if len(nodes) == replica_count:
             break
     return tuple(nodes)
 
@@ -129,5 +137,7 @@ def under_replicated_ranges(
     """Find the ranges that have fewer than `min_replicas` replicas in `live`. Return all replicas of
     those ranges, and the share of the ring that the ranges cover.
     """
-    _, share, nodes = ranges_below(layout, frozenset(layout.members).difference(live), min_replicas)
+    _, share, nodes = degraded_count_share_and_owners(
+        layout, frozenset(layout.members).difference(live), min_replicas
+    )
     return ReplicaSet(nodes, share)

@@ -14,11 +14,11 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
-from tui.engines.cassandra.health import members_past_hint_window
+from tui.engines.cassandra.health import exceeded_hint_windows_us
 from tui.engines.cassandra.replies import REPAIR, to_epoch_us
 from tui.engines.cassandra.state import REMINDER_US, ClusterState
 from tui.engines.findings import CandidateFinding
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 
 
 class _PendingRepair(NamedTuple):
@@ -29,7 +29,7 @@ class _PendingRepair(NamedTuple):
     is_done: bool = False
 
 
-class Recovery:
+class RepairTracker:
     """Follows each failed node until it, or its replacement, is back and repaired."""
 
     def __init__(self) -> None:
@@ -38,7 +38,7 @@ class Recovery:
 
     def update(self, state: ClusterState) -> None:
         """Record the state of one poll."""
-        expired = members_past_hint_window(state)
+        expired = exceeded_hint_windows_us(state)
         self._repairs = {
             name: repair
             for name, repair in self._repairs.items()
@@ -60,7 +60,7 @@ class Recovery:
             ):  # fmt: skip
                 self._repairs[name] = repair._replace(is_done=True)
 
-    def findings(self, state: ClusterState) -> Iterator[CandidateFinding]:
+    def check_pending_repairs(self, state: ClusterState) -> Iterator[CandidateFinding]:
         """Report the nodes that are up again, and that haven't been repaired."""
         for name, (node, _, is_done) in sorted(self._repairs.items()):
             if is_done or name in state.down or node in state.down:
@@ -73,7 +73,7 @@ class Recovery:
             yield CandidateFinding(finding)
 
     def stages(self, state: ClusterState) -> Iterator[RecoveryStage]:
-        for name in ordered(state.down.intersection(state.owners)):
+        for name in sort_nodes(state.down.intersection(state.owners)):
             action = recovery_action_of(state, name)
             if action is not AWAIT_REPLACEMENT:
                 detail = f"No node takes over the tokens of {name} automatically."
@@ -83,7 +83,7 @@ class Recovery:
             rows = [row for _, peers, row in state.streams() if new in peers and not row.failed]
             yield RecoveryStage(
                 name, action.stage, "running", f"{'A new node' if new == name else new} takes over the tokens of {name}.",
-                sum(row.done for row in rows), sum(row.total for row in rows), "bytes",
+                sum(row.done_bytes for row in rows), sum(row.total_bytes for row in rows), "bytes",
             )  # fmt: skip
         for name, (node, _, is_done) in sorted(self._repairs.items()):
             detail = (

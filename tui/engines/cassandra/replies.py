@@ -16,7 +16,7 @@ from msgspec import DecodeError, Raw, Struct
 from msgspec.json import decode
 
 from cluster.values.members import Address, NodeId
-from tui.engines.cassandra.placement import Factors, TokenOwner
+from tui.engines.cassandra.placement import FactorsByDc, TokenOwner
 
 Row = TypeVar("Row")
 
@@ -159,14 +159,14 @@ class StreamRow(Struct, frozen=True):
         return self.status.lower() == "failure"
 
     @property
-    def done(self) -> int:
+    def done_bytes(self) -> int:
         """Number of bytes that have been transferred. A receiver counts some bytes several times,
         so the number is limited to the total.
         """
-        return min(self.total, (self.bytes_sent or 0) + (self.bytes_received or 0))
+        return min(self.total_bytes, (self.bytes_sent or 0) + (self.bytes_received or 0))
 
     @property
-    def total(self) -> int:
+    def total_bytes(self) -> int:
         return (self.bytes_to_send or 0) + (self.bytes_to_receive or 0)
 
 
@@ -199,7 +199,7 @@ ALLOWED: Final[dict[type, str]] = {row: _select_statement(row) for row in TABLES
 """The only statements that the adapter can send, by the type of their rows."""
 
 
-def probe_conditions(local: LocalRow) -> dict[type, str]:
+def probe_where_clauses(local: LocalRow) -> dict[type, str]:
     """Return the conditions that keep the replies of a node small in a cluster of any size."""
     address = ip_address(local.broadcast_address.partition("%")[0])
     return {
@@ -233,7 +233,7 @@ def parse_duration_us(text: str) -> int:
     return round(int(text.removesuffix(unit) or 0) * _UNIT_S[unit] * 1e6) if unit in _UNIT_S else 0
 
 
-def parse_names(text: str) -> tuple[str, ...]:
+def parse_name_list(text: str) -> tuple[str, ...]:
     """Return the sorted names in a setting such as "[dc1, dc2]". Cassandra 6.0 writes JSON."""
     try:
         return tuple(sorted(decode(text, type=list[str])))
@@ -241,13 +241,13 @@ def parse_names(text: str) -> tuple[str, ...]:
         return tuple(sorted(name for name in text.strip("[]").split(", ") if name))
 
 
-def parse_release(version: str) -> tuple[int, ...]:
+def parse_major_minor(version: str) -> tuple[int, ...]:
     """Return the major and minor number of a version such as "6.0-alpha2", or () if it has none."""
     match = re.match(r"(\d+)\.(\d+)", version)
     return (int(match[1]), int(match[2])) if match else ()
 
 
-class Verdict(NamedTuple):
+class Liveness(NamedTuple):
     """One node's opinion of whether a member is up."""
 
     up: bool
@@ -275,7 +275,7 @@ class Topology(Struct, frozen=True):
     partitioner: str
     owners: tuple[TokenOwner, ...]
     """The nodes that own tokens, sorted by name. Their tokens are empty for other partitioners."""
-    keyspaces: tuple[tuple[str, Factors | None], ...]
+    keyspaces: tuple[tuple[str, FactorsByDc | None], ...]
     """The replicated keyspaces, sorted by name. The factors are None for an unknown strategy."""
     stores_hints: bool
     hint_window_us: int
@@ -291,7 +291,7 @@ class NodeReport(Struct, frozen=True):
     address: Address
     topology: Topology
     gossip: dict[NodeId, GossipRow]
-    verdicts: dict[NodeId, Verdict]
+    verdicts: dict[NodeId, Liveness]
     """The node's opinion of each member that hasn't left, including itself."""
     outbound: dict[NodeId, OutboundRow]
     hints: dict[NodeId, HintRow]
@@ -314,11 +314,11 @@ class NodeReport(Struct, frozen=True):
         return self.topology.name
 
     @property
-    def status(self) -> str:
+    def gossip_status(self) -> str:
         """The gossip status that the node announces."""
         return self.gossip[self.name].status if self.name in self.gossip else ""
 
     @property
-    def down(self) -> frozenset[NodeId]:
+    def down_peers(self) -> frozenset[NodeId]:
         """The members that the node considers down."""
         return frozenset(name for name, verdict in self.verdicts.items() if not verdict.up)

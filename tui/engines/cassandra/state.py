@@ -8,9 +8,10 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.values.members import NodeId, natural_order
+from cluster.config import TimeUs
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import RingLayout
-from tui.engines.cassandra.placement import ANY_DC, Factors, place
+from tui.engines.cassandra.placement import ANY_DC, FactorsByDc, compute_ring_layout
 from tui.engines.cassandra.replies import (
     HIBERNATING,
     INTERNAL_KEYSPACES,
@@ -22,7 +23,7 @@ from tui.engines.cassandra.replies import (
 )
 from tui.engines.checks import quorum_size
 from tui.engines.errors import PollError
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
 
 AUTH_KEYSPACE: Final = "system_auth"
@@ -31,7 +32,7 @@ REMINDER_US: Final = 3_600_000_000
 NodePeersAndStream = tuple[NodeId, tuple[NodeId, ...], StreamRow]
 
 
-class Level(NamedTuple):
+class ConsistencyLevel(NamedTuple):
     """A consistency level, and the number of replicas that it needs in a data centre or `ANY_DC`."""
 
     name: str
@@ -45,11 +46,11 @@ class KeyspaceGroup(NamedTuple):
     """
 
     names: tuple[str, ...]
-    factors: Factors
+    factors: FactorsByDc
     layout: RingLayout
 
     @property
-    def is_auth(self) -> bool:
+    def is_system_auth(self) -> bool:
         return self.names == (AUTH_KEYSPACE,)
 
     @property
@@ -68,39 +69,46 @@ class ClusterState:
         self,
         reports: Mapping[NodeId, NodeReport],
         errors: Mapping[NodeId, PollError],
-        slow: Collection[NodeId],
-        at: int,
+        slow_nodes: Collection[NodeId],
+        now: TimeUs,
     ) -> None:
-        own, *others = _separate_clusters(reports)
-        self.other_clusters = [ordered(cluster) for cluster in others]
+        own, *others = _group_into_clusters(reports)
+        self.other_clusters = [sort_nodes(cluster) for cluster in others]
         """The members of each other cluster to which a listed address belongs."""
-        reports = self.reports = {name: reports[name] for name in ordered(own & reports.keys())}
+        reports = self.reports = {name: reports[name] for name in sort_nodes(own & reports.keys())}
         self.errors = errors
-        self.slow = slow
+        self.slow = slow_nodes
         """The nodes that stopped responding so recently that they might only be paused."""
-        self.at = at
+        self.at = now
         self.compared = {name: report for name, report in reports.items() if not report.is_probe}
         """The reports that list all members."""
         layouts = Counter((r.topology.owners, r.topology.keyspaces) for r in self.compared.values())
         owners, self.keyspaces = layouts.most_common(1)[0][0]
         self.owners = {node.name: node for node in owners}
         """The nodes that own tokens, according to most nodes."""
-        by_factors: dict[tuple[Factors, bool], list[str]] = {}
+        by_factors: dict[tuple[FactorsByDc, bool], list[str]] = {}
         for name, factors in self.keyspaces:
             if factors and name not in INTERNAL_KEYSPACES and any(node.tokens for node in owners):
                 by_factors.setdefault((factors, name == AUTH_KEYSPACE), []).append(name)
-        groups = [KeyspaceGroup((*n,), f, place(owners, f)) for (f, _), n in by_factors.items()]
-        self.groups = sorted(groups, key=lambda group: group.is_auth)
+        groups = [
+            KeyspaceGroup((*n,), f, compute_ring_layout(owners, f))
+            for (f, _), n in by_factors.items()
+        ]
+        self.groups = sorted(groups, key=lambda group: group.is_system_auth)
         self.gossip: dict[NodeId, GossipRow] = {}
         """The most recent gossip state of each member that any node has."""
         for report in self.reports.values():
             for name, row in report.gossip.items():
-                if name not in self.gossip or _version(row) > _version(self.gossip[name]):
+                if name not in self.gossip or _generation_and_heartbeat(
+                    row
+                ) > _generation_and_heartbeat(self.gossip[name]):
                     self.gossip[name] = row
         listings = Counter(name for report in self.reports.values() for name in report.verdicts)
         listed = {*listings}
         self.joining = {n for n, row in self.gossip.items() if row.status in JOINING} & listed
-        absent = frozenset(n for r in self.reports.values() for n in r.down if n not in reports)
+        absent = frozenset(
+            n for r in self.reports.values() for n in r.down_peers if n not in reports
+        )
         forgotten = {
             name for name in listed - reports.keys() if 2 * listings[name] < len(self.compared)
         }
@@ -114,16 +122,16 @@ class ClusterState:
             self.reports[name] = replace(report, verdicts=verdicts)
         accepting = {*reports, *(n for n, e in errors.items() if e.kind in ("not-ready", "auth"))}
         self.withdrawn = frozenset(
-            name for name in accepting if self.status_of(name) in (STOPPED, HIBERNATING)
+            name for name in accepting if self.gossip_status_of(name) in (STOPPED, HIBERNATING)
         )
         """The running nodes that accept clients, but have told their peers to consider them down."""
         links = [
             (name, peer, is_broken)
             for name, report in reports.items()
             for peer, is_broken in report.links.items()
-            if peer in self.owners and peer not in self.down and peer not in report.down
+            if peer in self.owners and peer not in self.down and peer not in report.down_peers
         ]
-        pairs = (sorted((a, b), key=natural_order) for a, b, is_broken in links if is_broken)
+        pairs = (sorted((a, b), key=natural_sort_key) for a, b, is_broken in links if is_broken)
         self.broken_links = sorted({(a, b) for a, b in pairs})
         """The pairs of nodes that can't exchange messages, although they consider each other up."""
         self.has_pending_estimate = not all(is_broken for *_, is_broken in links) or any(
@@ -134,33 +142,38 @@ class ClusterState:
         """The coordinators, by the members that they can't use."""
         for name, report in ((name, reports[name]) for name in self.compared):
             cut = {n for link in self.broken_links if name in link for n in link if n != name}
-            self.views.setdefault(report.down | self.down | cut, []).append(name)
+            self.views.setdefault(report.down_peers | self.down | cut, []).append(name)
 
-    def status_of(self, name: NodeId) -> str:
+    def gossip_status_of(self, name: NodeId) -> str:
         """Return the gossip status of a member, or an empty string."""
         if name in self.reports:
-            return self.reports[name].status
+            return self.reports[name].gossip_status
         return self.gossip[name].status if name in self.gossip else ""
 
-    def levels(self, group: KeyspaceGroup) -> list[Level]:
+    def levels_to_check(self, group: KeyspaceGroup) -> list[ConsistencyLevel]:
         """Return the consistency levels that are checked for some keyspaces."""
         total = sum(factor for _, factor in group.factors)
         local = group.factors if len(group.factors) > 1 else ()
-        logins = {r.topology.login_level for r in self.reports.values() if group.is_auth}
+        logins = {r.topology.login_level for r in self.reports.values() if group.is_system_auth}
         if "ALL" in logins:
-            return [Level("ALL", ANY_DC, total)]
+            return [ConsistencyLevel("ALL", ANY_DC, total)]
         if logins and logins <= {"ONE", "LOCAL_ONE"}:
             local = local if "LOCAL_ONE" in logins else ()
-            return [Level("ONE", ANY_DC, 1), *(Level("LOCAL_ONE", dc, 1) for dc, _ in local)]
-        quorums = (Level("LOCAL_QUORUM", dc, quorum_size(factor)) for dc, factor in local)
-        return [Level("QUORUM", ANY_DC, quorum_size(total)), *quorums]
+            return [
+                ConsistencyLevel("ONE", ANY_DC, 1),
+                *(ConsistencyLevel("LOCAL_ONE", dc, 1) for dc, _ in local),
+            ]
+        quorums = (
+            ConsistencyLevel("LOCAL_QUORUM", dc, quorum_size(factor)) for dc, factor in local
+        )
+        return [ConsistencyLevel("QUORUM", ANY_DC, quorum_size(total)), *quorums]
 
-    def failure_of(self, name: NodeId) -> str:
+    def error_kind_of(self, name: NodeId) -> str:
         """Return the kind of error with which polling a member fails, or an empty string."""
         error = self.errors.get(name)
         return error.kind if error else ""
 
-    def unlisted_peers(self) -> tuple[NodeId, ...]:
+    def peers_not_in_ring(self) -> tuple[NodeId, ...]:
         """Return the nodes that are connected to a member, but have no state in the ring yet."""
         connected = {
             name
@@ -168,7 +181,7 @@ class ClusterState:
             for name, row in report.outbound.items()
             if row.active_connections and not (name in self.gossip and self.gossip[name].status)
         }
-        return ordered(connected - self.members)
+        return sort_nodes(connected - self.members)
 
     def is_down_state_estimated(self, names: Collection[NodeId]) -> bool:
         """Return whether the down state of at least one of the given members is only an estimate.
@@ -177,7 +190,7 @@ class ClusterState:
         verdict.
         """
         return any(
-            all(r.verdicts[name].estimated for r in self.reports.values() if name in r.down)
+            all(r.verdicts[name].estimated for r in self.reports.values() if name in r.down_peers)
             for name in names
         )
 
@@ -197,44 +210,49 @@ class ClusterState:
 
     def replacement_of(self, name: NodeId) -> NodeId | None:
         """Return the new node that takes over the tokens of a member, if there is one."""
-        if self.status_of(name) == HIBERNATING and name not in self.withdrawn:
+        if self.gossip_status_of(name) == HIBERNATING and name not in self.withdrawn:
             return name
         old = self.gossip.get(name)
         wanted = (f"{old.address}:{old.port}", f"[{old.address}]:{old.port}") if old else ()
-        for candidate in ordered(self.joining):
+        for candidate in sort_nodes(self.joining):
             status, _, target = (self.gossip[candidate].status_with_port or "").partition(",")
             if status == "BOOT_REPLACE" and target.rpartition("/")[2] in wanted:
                 return candidate
         # A finished replacement announces one of its tokens before the nodes' tables list it.
         tokens = {str(token) for token in self.owners[name].tokens} if name in self.owners else ()
-        for candidate in ordered(self.gossip.keys() - self.owners.keys()):
+        for candidate in sort_nodes(self.gossip.keys() - self.owners.keys()):
             row = self.gossip[candidate]
             status, _, token = (row.status_with_port or "").partition(",")
-            if status == "NORMAL" and token in tokens and old and _version(row) > _version(old):
+            if (
+                status == "NORMAL"
+                and token in tokens
+                and old
+                and _generation_and_heartbeat(row) > _generation_and_heartbeat(old)
+            ):
                 return candidate
         return None
 
 
-def _separate_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeId]]:
+def _group_into_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeId]]:
     """Return the members of each cluster, largest first. Nodes that list a common member belong to
     the same cluster.
     """
     clusters: list[set[NodeId]] = []
-    for name in ordered([name for name, report in reports.items() if not report.is_probe]):
+    for name in sort_nodes([name for name, report in reports.items() if not report.is_probe]):
         members = {*reports[name].verdicts}
         joined_up = members.union(*(c for c in clusters if not c.isdisjoint(members)))
         clusters = [*(c for c in clusters if c.isdisjoint(members)), joined_up]
     return sorted(clusters, key=len, reverse=True)
 
 
-def _version(row: GossipRow) -> tuple[int, int]:
+def _generation_and_heartbeat(row: GossipRow) -> tuple[int, int]:
     return row.generation or 0, row.heartbeat or 0
 
 
-def percent(share: float) -> str:
+def format_percent(fraction: float) -> str:
     """Format a fraction of the ring as a percentage. A fraction between 0 and 1 is never rounded to
     0% or 100%.
     """
-    if share < 0.01:
+    if fraction < 0.01:
         return "less than 1%"
-    return f"{100 if share > 1 - 1e-12 else min(99, round(100 * share))}%"
+    return f"{100 if fraction > 1 - 1e-12 else min(99, round(100 * fraction))}%"

@@ -21,14 +21,14 @@ from tui.engines.cassandra.replies import (
     to_epoch_us,
 )
 from tui.engines.cassandra.state import REMINDER_US, ClusterState
-from tui.engines.grouping import ordered
-from tui.view.format import duration, joined, size, with_verb
+from tui.engines.grouping import sort_nodes
+from tui.view.format import duration, format_bytes, joined, with_verb
 
 STALLED_US: Final = 300_000_000
 """Microseconds without progress after which a stream or a join counts as stuck."""
 
 
-def check(state: ClusterState) -> Iterator[Finding]:
+def check_streams(state: ClusterState) -> Iterator[Finding]:
     yield from _check_joins(state)
     yield from _check_stalled_streams(state)
     yield from _check_failed_streams(state)
@@ -63,7 +63,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
         for peer in peers
         if row.operation == BOOTSTRAP and row.active and peer not in state.gossip
     }
-    for name in ordered(state.joining | vanished):
+    for name in sort_nodes(state.joining | vanished):
         started = 0 if name in vanished else (state.gossip[name].generation or 0) * 1_000_000
         rows = [
             row for _, peers, row in state.streams()
@@ -82,7 +82,9 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
             cause = ""
         # A join fails while an owner is down, unless the join replaces that owner.
         owners = state.down.intersection(state.owners)
-        if missing := ordered([owner for owner in owners if state.replacement_of(owner) != name]):
+        if missing := sort_nodes(
+            [owner for owner in owners if state.replacement_of(owner) != name]
+        ):
             short_step = f"bring {joined(missing)} back"
             step = f"{short_step}; then {step}"
         if cause:
@@ -94,7 +96,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
             yield Finding(
                 "slots-moving", f"{name} is joining", "", (name,), alarm=False, subcode="joining"
             )
-    if names := ordered(state.joining - state.down - state.reports.keys()):
+    if names := sort_nodes(state.joining - state.down - state.reports.keys()):
         yield Finding(
             OUT_OF_REACH, f"{with_verb(names, 'accepts', 'accept')} no clients yet", "", names,
             alarm=False, subcode="joining",
@@ -104,7 +106,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
 def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
     reported: set[tuple[NodeId, ...]] = set()
     for name, peers, row in state.streams():
-        nodes = ordered({name, *peers})
+        nodes = sort_nodes({name, *peers})
         if not row.active or _idle_us(state, row) <= STALLED_US or nodes in reported:
             continue
         reported.add(nodes)
@@ -112,7 +114,11 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
             last_resort = _rejoin_advice(peers[0])
         else:
             last_resort = f"restart {name}, and repeat the {operation_name(row)}"
-        progress = f"been at {size(row.done)} of {size(row.total)}" if row.total else "sent no data"
+        progress = (
+            f"been at {format_bytes(row.done_bytes)} of {format_bytes(row.total_bytes)}"
+            if row.total_bytes
+            else "sent no data"
+        )
         first = "check the logs, and the storage port between the nodes"
         yield Finding(
             "move-stuck", f"The {operation_name(row)} stream of {joined(nodes)} is stuck",

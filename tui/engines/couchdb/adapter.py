@@ -17,35 +17,36 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.runtime import clock
 from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
-from cluster.values.members import Address, MemberState, NodeId, natural_order
+from cluster.values.members import Address, MemberState, NodeId, natural_sort_key
 from cluster.values.observed import SkippedCheck, SystemTraits
 from cluster.values.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, format_address, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.checks import SETTLE_US, check_versions, unknown_addresses
-from tui.engines.couchdb.advice import choose_step, with_one_step
+from tui.engines.couchdb.advice import choose_repair_step, with_only_this_advice
 from tui.engines.couchdb.client import (
     ALLOWED,
     REQUEST_TIMEOUT_S,
     RESPONSE_BYTES_MAX,
     TERMS,
-    CouchNode,
+    CouchClient,
 )
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
-from tui.engines.couchdb.evidence import find_unverified, gather_evidence
+from tui.engines.couchdb.evidence import collect_evidence, find_skipped_checks
 from tui.engines.couchdb.health import RISKS, check_cluster
-from tui.engines.couchdb.phrases import first_databases
+from tui.engines.couchdb.phrases import databases_to_list
 from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
-from tui.engines.couchdb.shard_maps import display_order
+from tui.engines.couchdb.shard_maps import database_sort_key
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding, unknown_address_finding
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.engines.http import HttpClient
 from tui.engines.poll import DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
@@ -99,8 +100,8 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._has_found_database = not database
         self._unknown_database: PollError | None = None
 
-    def connect(self, endpoint: Endpoint[NodeReply]) -> CouchNode:
-        return CouchNode(endpoint, self._http)
+    def connect(self, endpoint: Endpoint[NodeReply]) -> CouchClient:
+        return CouchClient(endpoint, self._http)
 
     def identify(self, reply: NodeReply) -> str:
         return reply.name
@@ -123,7 +124,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             name: PolledState(MemberState.LEFT) for name in self._seen if name not in current
         }
         addresses = {e.id: e.address for e in self.poller.endpoints}
-        for name in sorted(members, key=natural_order):
+        for name in sorted(members, key=natural_sort_key):
             opinions[name] = PolledState(
                 MemberState.ALIVE if name in connected else MemberState.DEAD,
                 addresses.get(name) or Address(name.partition("@")[2]),
@@ -136,7 +137,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             reply.started_at,
             resident_bytes=reply.stats.memory_bytes,
             extras=tuple(_node_detail_rows(reply)),
-            rings=reply.maps.rings(current, self._database) if reply.maps.complete else {},
+            rings=reply.maps.ring_layouts(current, self._database) if reply.maps.complete else {},
             traffic={peer: sent for peer, sent in reply.traffic.items() if peer in members},
             traffic_at=reply.stats_at,
         )
@@ -166,7 +167,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if len(addresses) > len(unplaced.intersection(state.down)):
             finding = unknown_address_finding(self.terms.server, addresses)
             if unplaced:
-                cause = f"{joined(ordered(unplaced))} might listen there"
+                cause = f"{joined(sort_nodes(unplaced))} might listen there"
                 finding = replace(
                     finding, cause=cause, next_step="check the process and the address"
                 )
@@ -177,16 +178,18 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Evidence | None:
         del replies, errors
         state = self._state
-        return gather_evidence(state, self._catch_ups, self.copies.faults) if state else None
+        return collect_evidence(state, self._catch_ups, self.copies.faults) if state else None
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:
         state = self._state = self._build_cluster_state()
         self._first_poll_at = self._first_poll_at or clock.now()
-        is_starting = any(e.pending and not (e.reply or e.error) for e in self.poller.endpoints)
+        is_starting = any(
+            e.has_pending_request and not (e.reply or e.error) for e in self.poller.endpoints
+        )
         if state is None:
             poll = await super().report(responded, every_us)
             return replace(poll, unsettled=is_starting, measuring=is_starting)
-        self._track_changes(state)
+        self._track_member_and_map_changes(state)
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
         self._unknown_database = None if is_loading else self._missing_database_error(state)
         if self._unknown_database is not None:
@@ -200,18 +203,20 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
         measuring = is_starting or is_loading or self.copies.is_first_result_pending
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
-        step = choose_step(state, self._catch_ups, self.copies.faults)
+        step = choose_repair_step(state, self._catch_ups, self.copies.faults)
         stages = self._recovery.stages(state, self._catch_ups)
         has_alarm = any(finding.alarm for finding in poll.findings)
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
-            findings=_mark_risks(with_one_step(_without_repeats(poll.findings), step)),
+            findings=_mark_if_clients_served(
+                with_only_this_advice(_without_duplicates(poll.findings), step)
+            ),
             unsettled=poll.unsettled or measuring,
             measuring=measuring,
             # A node that is only briefly unresponsive needs no operator.
             recovery=tuple(stage for stage in stages if has_alarm or stage.state != "manual"),
-            skipped_checks=(*self._skipped_checks(state, poll.at), *find_unverified(state)),
+            skipped_checks=(*self._skipped_checks(state, poll.at), *find_skipped_checks(state)),
         )
 
     @property
@@ -224,7 +229,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._has_found_database |= any(self._database in maps for maps in all_maps)
         if self._has_found_database:
             return None
-        names = first_databases(state.maps.by_database)
+        names = databases_to_list(state.maps.by_database)
         listed = ", ".join(names[:DATABASES_LISTED]) + ", ..." * (len(names) > DATABASES_LISTED)
         choices = f"Choose from: {listed}" if names else "The cluster has no databases"
         return PollError("bad-option", f"no database is named {self._database}. {choices}")
@@ -246,19 +251,23 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self.poller.forget(removed)
         return self._build_cluster_state()
 
-    def _track_changes(self, state: ClusterState) -> None:
+    def _track_member_and_map_changes(self, state: ClusterState) -> None:
         self._seen = dict.fromkeys([*self._seen, *sorted(state.members)][-FORMER_MEMBERS_MAX:])
-        lasting = [name for name in self._differing if name in state.differing]
-        self._differing = lasting + sorted(state.differing.difference(lasting), key=display_order)
+        lasting = [name for name in self._differing if name in state.databases_with_differing_maps]
+        self._differing = lasting + sorted(
+            state.databases_with_differing_maps.difference(lasting), key=database_sort_key
+        )
 
-    def _skipped_checks(self, state: ClusterState, at: int) -> Iterator[SkippedCheck]:
+    def _skipped_checks(self, state: ClusterState, now: TimeUs) -> Iterator[SkippedCheck]:
         unread: dict[str, list[NodeId]] = {}
         pending = {
-            e.id for e in self.poller.endpoints if e.pending and (e.connected or not e.error)
+            e.id
+            for e in self.poller.endpoints
+            if e.has_pending_request and (e.connected or not e.error)
         }
         known = {e.id for e in self.poller.endpoints if e.reply}
         running = (state.members & state.connected) - state.hung
-        for name in sorted(running - state.replies.keys(), key=natural_order):
+        for name in sorted(running - state.replies.keys(), key=natural_sort_key):
             error = state.errors.get(name)
             if error is not None and (name in known or error.kind in ("auth", "tls", "not-ready")):
                 reason = error.detail
@@ -276,7 +285,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         failures = self._copy_reader.failures
         if failed := tuple(name for name in state.replies if name in failures):
             yield SkippedCheck("all shard copies", failures[failed[0]], failed)
-        is_late = at - self._first_poll_at >= STARTUP_US
+        is_late = now - self._first_poll_at >= STARTUP_US
         if is_late and not self.copies.rounds and not loading and not unread:
             yield SkippedCheck("the shard copies", "they are still being read")
 
@@ -286,7 +295,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         await self._http.close()
 
 
-def _without_repeats(findings: Sequence[Finding]) -> list[Finding]:
+def _without_duplicates(findings: Sequence[Finding]) -> list[Finding]:
     """Drop the alarms that linger from an earlier poll, if a current alarm replaces them."""
     first: dict[tuple[str, tuple[str, ...]], Finding] = {}
     for finding in findings:
@@ -294,7 +303,7 @@ def _without_repeats(findings: Sequence[Finding]) -> list[Finding]:
     return list(first.values())
 
 
-def _mark_risks(findings: Sequence[Finding]) -> tuple[Finding, ...]:
+def _mark_if_clients_served(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Set `clients_served` on the first finding if there are alarms and all of them have a subcode
     in `RISKS`.
     """
@@ -318,6 +327,8 @@ def open_engine(scheme: str, location: str, _on_fact: object) -> CouchAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
     tls = scheme == "couchdbs"
     port = TLS_PORT if tls else PORT
-    options = parse_connect_options(scheme, location, port, "COUCHDB", tls=tls, extra=("database",))
+    options = parse_connect_options(
+        scheme, location, port, "COUCHDB", tls=tls, extra_options=("database",)
+    )
     # The query's decoder turns "+" into a space, and only "+" is valid in a database name.
     return CouchAdapter(options, options.extra.get("database", "").replace(" ", "+"))

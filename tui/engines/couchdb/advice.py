@@ -18,12 +18,12 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.couchdb.availability import Level, find_shortage
+from tui.engines.couchdb.availability import Severity, find_shortage
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import Readings, Shard
+from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases, name_or_count
 from tui.engines.couchdb.recovery import CatchUp
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
 
 _SETTING: Final = "couchdb/maintenance_mode"
@@ -45,25 +45,25 @@ class Step(NamedTuple):
     """A form of `text` that is longer than `short`, or an empty string."""
 
 
-def choose_step(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
+def choose_repair_step(
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
 ) -> Step | None:
     """Return the next action, or None if no node or copy needs one."""
     return (
         _step_to_stop_divergence(state)
-        or _restore_nodes(state, catch_ups, has_faults=bool(faults))
+        or _step_to_restore_nodes(state, catch_ups, has_disk_faults=bool(faults))
         or _step_to_reconnect(state)
         or _step_to_repair_disks(faults)
         or _step_to_fix_shard_map(state)
         or _step_to_recover_documents(state)
         or _step_to_prevent_join(state)
-        or _move_shards(state, catch_ups)
-        or _finish_catch_up(state, catch_ups)
+        or _step_to_move_shards(state, catch_ups)
+        or _step_to_finish_catch_up(state, catch_ups)
         or _step_to_join(state)
     )
 
 
-def with_one_step(findings: Sequence[Finding], step: Step | None) -> list[Finding]:
+def with_only_this_advice(findings: Sequence[Finding], step: Step | None) -> list[Finding]:
     """Return the findings with `step` on the first alarm that it resolves, and with no other step.
 
     If `step` is None, the first alarm that has a step of its own keeps that step.
@@ -88,7 +88,7 @@ def _holds_last_complete_copy(
     """Return whether one of `nodes` owns a range that has no complete copy on a running node."""
     incomplete = (each.node for each in catch_ups if each.may_lack_documents)
     unusable = frozenset((*state.down, *state.hung, *state.removed_owners, *incomplete))
-    shortage = find_shortage(state.maps, unusable, Level.NO_COPY)
+    shortage = find_shortage(state.maps, unusable, Severity.NO_COPY)
     return shortage is not None and not shortage.owners.isdisjoint(nodes)
 
 
@@ -96,18 +96,18 @@ def _step_to_stop_divergence(state: ClusterState) -> Step | None:
     if not state.databases_created_twice:
         return None
     name = state.databases_created_twice[0]
-    short = f"stop writing to {name} on {name_or_count(state.nodes_with_other_map(name))}"
+    short = f"stop writing to {name} on {name_or_count(state.nodes_with_divergent_map(name))}"
     text = (
-        f"stop writing to {name} on {joined(state.nodes_with_other_map(name))}, and replicate it "
+        f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name))}, and replicate it "
         "in both directions before the nodes reconnect, because that hides one side's documents"
     )
     return Step(text, short, ("created-twice",))
 
 
-def _restore_nodes(
-    state: ClusterState, catch_ups: Sequence[CatchUp], *, has_faults: bool
+def _step_to_restore_nodes(
+    state: ClusterState, catch_ups: Sequence[CatchUp], *, has_disk_faults: bool
 ) -> Step | None:
-    if hung := ordered(state.hung & state.members):
+    if hung := sort_nodes(state.hung & state.members):
         short = f"resume or restart {name_or_count(hung)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
         checks = "check the process state (ps), the host's load and the network"
@@ -136,7 +136,7 @@ def _restore_nodes(
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
         return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
-    if len(down) > 1 or has_faults or not is_certain:
+    if len(down) > 1 or has_disk_faults or not is_certain:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
@@ -160,8 +160,8 @@ def _step_to_reconnect(state: ClusterState) -> Step | None:
     return Step(text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected"))
 
 
-def _step_to_repair_disks(faults: Mapping[Shard, Readings]) -> Step | None:
-    if not (nodes := ordered(node for copies in faults.values() for node in copies)):
+def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> Step | None:
+    if not (nodes := sort_nodes(node for copies in faults.values() for node in copies)):
         return None
     text = f"check the free disk space and the log of {joined(nodes)}, and keep the shard files"
     if not any(copy.error for copies in faults.values() for copy in copies.values()):
@@ -173,7 +173,7 @@ def _step_to_repair_disks(faults: Mapping[Shard, Readings]) -> Step | None:
 
 def _step_to_prevent_join(state: ClusterState) -> Step | None:
     for name in state.outsiders:
-        if databases := state.databases_hidden_by(name):
+        if databases := state.databases_conflicting_with(name):
             text = (
                 f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
             )
@@ -212,7 +212,7 @@ def _step_to_recover_documents(state: ClusterState) -> Step | None:
     return Step(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
 
 
-def _move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def _step_to_move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
     # A map that hasn't been read yet could show that the removed node has the only copies.
     if not (removed := state.removed_owners) or not state.maps.complete:
         return None
@@ -235,9 +235,9 @@ def _move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | No
     return Step(text, f"move the shards to {new}", subcodes)
 
 
-def _finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def _step_to_finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
     subcodes = (*_SHORTAGES[:2], "maintenance-mode", "catching-up", "copies-behind")
-    if ready := ordered(c.node for c in catch_ups if c.is_done and c.in_maintenance):
+    if ready := sort_nodes(c.node for c in catch_ups if c.is_done and c.in_maintenance):
         text = f"set {_SETTING} to false on {joined(ready)}"
         short = f"end maintenance mode on {name_or_count(ready)}"
         return Step(text, short, subcodes)
@@ -248,7 +248,7 @@ def _finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step 
             return Step(text, short, subcodes)
     pending = [c for c in catch_ups if not c.is_done and (c.may_lack_documents or not c.blockers)]
     pending = [c for c in pending if c.remaining or c.blockers]
-    if unread := ordered(n for c in pending for n in c.blockers if n not in state.replies):
+    if unread := sort_nodes(n for c in pending for n in c.blockers if n not in state.replies):
         text = f"let masterless read {joined(unread)}, so that it can compare the copies"
         return Step(text, f"let masterless read {name_or_count(unread)}", subcodes)
     remedy = ""
@@ -257,7 +257,7 @@ def _finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step 
         remedy = f"check the free disk space and the log of {behind.node}, and {short}"
         if behind.is_stalled:
             return Step(f"{remedy}, because the copies make no progress", short, subcodes)
-    if not (nodes := ordered(c.node for c in pending)):
+    if not (nodes := sort_nodes(c.node for c in pending)):
         return None
     text = f"wait for the copies on {joined(nodes)} to catch up"
     if any(c.in_maintenance for c in pending):

@@ -12,16 +12,16 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
-from tui.engines.couchdb.cluster_state import Absence, ClusterState
+from tui.engines.couchdb.cluster_state import AbsenceReason, ClusterState
 from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import ShardMaps, to_ring_layout
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import counted, joined, with_verb
-from tui.view.ring_ranges import ranges_below
+from tui.view.ring_ranges import degraded_count_share_and_owners
 
 
-class Level(IntEnum):
+class Severity(IntEnum):
     """What a range lacks. The most severe level comes first."""
 
     NO_COPY = 0
@@ -29,12 +29,12 @@ class Level(IntEnum):
     COPY_MISSING = 2
 
 
-_CODES: Final[dict[Level, tuple[AlarmCode, str]]] = {
-    Level.NO_COPY: ("queries-refused", "no-live-copy"),
-    Level.NO_QUORUM: ("too-few-owners", "below-quorum"),
-    Level.COPY_MISSING: ("copies-missing", "copies-down"),
+_CODES: Final[dict[Severity, tuple[AlarmCode, str]]] = {
+    Severity.NO_COPY: ("queries-refused", "no-live-copy"),
+    Severity.NO_QUORUM: ("too-few-owners", "below-quorum"),
+    Severity.COPY_MISSING: ("copies-missing", "copies-down"),
 }
-_PREDICATES: Final[dict[Absence, tuple[str, str]]] = {
+_PREDICATES: Final[dict[AbsenceReason, tuple[str, str]]] = {
     "down": ("is down", "are down"),
     "unreachable": ("is down or cut off", "are down or cut off"),
     "hung": ("doesn't respond", "don't respond"),
@@ -43,10 +43,10 @@ _PREDICATES: Final[dict[Absence, tuple[str, str]]] = {
 }
 
 
-class Shortage(NamedTuple):
+class ReplicaShortage(NamedTuple):
     """A summary of the ranges that have too few usable copies."""
 
-    level: Level
+    level: Severity
     rings: tuple[str, ...]
     """One database for each affected placement. User databases come first, and among them the one
     with the largest affected part.
@@ -58,36 +58,44 @@ class Shortage(NamedTuple):
     """The unusable owners of the affected ranges, in all databases."""
 
     @property
-    def share(self) -> str:
+    def percent_text(self) -> str:
         """A phrase such as "50% of database shop". A part is never rounded to 0% or 100%."""
         percent = 100 if self.fraction == 1 else min(99, round(100 * self.fraction))
         return f"{percent or '<1'}% of database {self.rings[0]}"
 
     @property
-    def extent_text(self) -> str:
+    def affected_data_text(self) -> str:
         """The phrase from `share`, followed by the number of other affected databases."""
         others = counted(self.databases - 1, "other database")
-        return f"{self.share} and parts of {others}" if self.databases > 1 else self.share
+        return (
+            f"{self.percent_text} and parts of {others}"
+            if self.databases > 1
+            else self.percent_text
+        )
 
     @property
-    def short_extent_text(self) -> str:
+    def short_affected_data_text(self) -> str:
         """A short phrase that still covers all affected databases."""
-        return f"parts of {self.databases:,} databases" if self.databases > 1 else self.share
+        return f"parts of {self.databases:,} databases" if self.databases > 1 else self.percent_text
 
 
-def find_shortage(maps: ShardMaps, unusable: frozenset[NodeId], level: Level) -> Shortage | None:
+def find_shortage(
+    maps: ShardMaps, unusable: frozenset[NodeId], level: Severity
+) -> ReplicaShortage | None:
     """Summarize the ranges that are at `level` or worse without the nodes in `unusable`. Return
     None if there are no such ranges.
     """
-    affected: list[Shortage] = []
+    affected: list[ReplicaShortage] = []
     for placement, names in maps.databases_by_placement.items():
         layout = to_ring_layout(placement)
         if not layout.members or (level and unusable.isdisjoint(layout.members)):
             continue
         needed = (1, layout.quorum, layout.replicas)[level]
-        _, fraction, owners = ranges_below(layout, unusable, needed)
+        _, fraction, owners = degraded_count_share_and_owners(layout, unusable, needed)
         if fraction:
-            affected.append(Shortage(level, (names[0],), fraction, len(names), owners & unusable))
+            affected.append(
+                ReplicaShortage(level, (names[0],), fraction, len(names), owners & unusable)
+            )
     if not affected:
         return None
     affected.sort(key=lambda s: (s.rings[0].startswith("_"), -s.fraction, s.rings))
@@ -98,34 +106,36 @@ def find_shortage(maps: ShardMaps, unusable: frozenset[NodeId], level: Level) ->
     )
 
 
-class _Side(NamedTuple):
+class _PartitionSide(NamedTuple):
     """The nodes that can use the same copies, and the most severe shortage of their clients."""
 
     observers: tuple[NodeId, ...]
-    absent: Mapping[NodeId, Absence]
-    shortage: Shortage
+    absent: Mapping[NodeId, AbsenceReason]
+    shortage: ReplicaShortage
 
     @property
-    def outcome(self) -> tuple[Level, str]:
-        return self.shortage.level, self.shortage.share
+    def severity_and_percent(self) -> tuple[Severity, str]:
+        return self.shortage.level, self.shortage.percent_text
 
 
-def _find_sides_with_shortage(state: ClusterState) -> list[_Side]:
+def _find_sides_with_shortage(state: ClusterState) -> list[_PartitionSide]:
     """Return the sides that have a shortage, with the most severe shortage first."""
-    views: dict[frozenset[tuple[NodeId, Absence]], list[NodeReply]] = {}
+    views: dict[frozenset[tuple[NodeId, AbsenceReason]], list[NodeReply]] = {}
     for reply in state.replies.values():
-        reasons = ((owner, state.absence(reply, owner)) for owner in state.maps.copy_counts)
+        reasons = ((owner, state.absence_reason(reply, owner)) for owner in state.maps.copy_counts)
         views.setdefault(frozenset((n, why) for n, why in reasons if why), []).append(reply)
-    sides: list[_Side] = []
+    sides: list[_PartitionSide] = []
     for view, observers in views.items():
         maps = max((reply.maps for reply in observers), key=lambda m: len(m.by_database))
-        for level in Level:
+        for level in Severity:
             # While a quorum remains, the other kinds of absence have findings of their own.
-            absent: dict[NodeId, Absence] = {
-                n: why for n, why in view if level < Level.COPY_MISSING or n in state.down
+            absent: dict[NodeId, AbsenceReason] = {
+                n: why for n, why in view if level < Severity.COPY_MISSING or n in state.down
             }
             if shortage := find_shortage(maps, frozenset(absent), level):
-                sides.append(_Side(ordered(r.name for r in observers), absent, shortage))
+                sides.append(
+                    _PartitionSide(sort_nodes(r.name for r in observers), absent, shortage)
+                )
                 break
     return sorted(sides, key=lambda s: (s.shortage.level, -s.shortage.fraction, -len(s.observers)))
 
@@ -138,42 +148,48 @@ def check_availability(state: ClusterState) -> Finding | None:
     if not sides:
         return None
     worst = sides[0]
-    shortage, alike = worst.shortage, [side for side in sides if side.outcome == worst.outcome]
+    shortage, alike = (
+        worst.shortage,
+        [side for side in sides if side.severity_and_percent == worst.severity_and_percent],
+    )
     if len({side.shortage.databases for side in alike}) > 1:
         shortage = shortage._replace(databases=max(side.shortage.databases for side in alike))
-    nodes, observers = ordered(shortage.owners), ordered(n for s in alike for n in s.observers)
-    is_local = shortage.level < Level.COPY_MISSING and len(observers) < len(state.replies)
+    nodes, observers = (
+        sort_nodes(shortage.owners),
+        sort_nodes(n for s in alike for n in s.observers),
+    )
+    is_local = shortage.level < Severity.COPY_MISSING and len(observers) < len(state.replies)
     hangs = any(worst.absent[name] == "hung" for name in nodes)
-    effect = _describe_client_impact(shortage.level, hangs=hangs)
+    effect = _describe_client_impact(shortage.level, requests_hang=hangs)
     where = f" on {joined(observers)}" if is_local else ""
     short_where = f" on {name_or_count(observers)}" if is_local else ""
     reason = cause = _describe_absence(nodes, worst.absent)
-    if shortage.level is Level.NO_QUORUM:
+    if shortage.level is Severity.NO_QUORUM:
         cause += ", so requests can hang" if hangs else ", so writes return 202"
-    others = (s for s in sides if s not in alike and s.shortage.level < Level.COPY_MISSING)
+    others = (s for s in sides if s not in alike and s.shortage.level < Severity.COPY_MISSING)
     if other := max(others, key=lambda side: len(side.observers), default=None):
-        other_effect = _describe_client_impact(other.shortage.level, hangs=hangs).lower()
-        cause += f"; on {joined(other.observers)}, {other_effect} for {other.shortage.share}"
+        other_effect = _describe_client_impact(other.shortage.level, requests_hang=hangs).lower()
+        cause += f"; on {joined(other.observers)}, {other_effect} for {other.shortage.percent_text}"
     code, subcode = _CODES[shortage.level]
     return Finding(
-        code, f"{effect}{where} for {shortage.extent_text}", cause, nodes,
+        code, f"{effect}{where} for {shortage.affected_data_text}", cause, nodes,
         next_step="" if nodes else f"correct /_node/_local/_dbs/{shortage.rings[0]}",
-        short=f"{effect}{short_where} for {shortage.short_extent_text}", short_cause=reason,
+        short=f"{effect}{short_where} for {shortage.short_affected_data_text}", short_cause=reason,
         subcode=subcode, rings=shortage.rings, out_of_service=state.in_maintenance,
     )  # fmt: skip
 
 
-def _describe_client_impact(level: Level, *, hangs: bool) -> str:
+def _describe_client_impact(level: Severity, *, requests_hang: bool) -> str:
     match level:
-        case Level.NO_COPY:
-            return "Requests hang" if hangs else "Requests fail"
-        case Level.NO_QUORUM:
+        case Severity.NO_COPY:
+            return "Requests hang" if requests_hang else "Requests fail"
+        case Severity.NO_QUORUM:
             return "Quorum fails"
-        case Level.COPY_MISSING:
+        case Severity.COPY_MISSING:
             return "A copy is missing"
 
 
-def _describe_absence(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence]) -> str:
+def _describe_absence(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, AbsenceReason]) -> str:
     clauses = [
         with_verb(names, *predicates)
         for absence, predicates in _PREDICATES.items()

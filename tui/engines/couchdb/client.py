@@ -114,7 +114,7 @@ class LoginTimeoutError(PollError):
         super().__init__("not-ready", f"{address} is running, but logins hang; {advice}")
 
 
-class CouchNode:
+class CouchClient:
     """A client for one CouchDB node. It caches the node's shard maps and fetches only the changes
     to them.
     """
@@ -140,15 +140,15 @@ class CouchNode:
         self._skipped: dict[str, SkippedCheck] = {}
 
     async def fetch(self) -> NodeReply:
-        name, version = self._identity = self._identity or await self._read_identity()
+        name, version = self._identity = self._identity or await self._read_name_and_version()
         self._endpoint.connected = True
         # The maps can take long to read, so the state that changes quickly is read after them.
         await self._update_shard_maps()
         if clock.now() - self._logins_at >= SETTINGS_INTERVAL_US:
-            await self._try("the settings", name, self._update_settings())
+            await self._run_optional_check("the settings", name, self._update_settings())
             self._logins_at = clock.now()
         if clock.now() - self._stats_at >= STATS_INTERVAL_US:
-            await self._try("the shard splits", name, self._update_splits())
+            await self._run_optional_check("the shard splits", name, self._update_split_jobs())
             await self._update_stats()
         status = await self._read_up_status()
         membership = await self._get_json("/_membership", Membership)
@@ -163,9 +163,9 @@ class CouchNode:
         self._identity, self._stats_at, self._logins_at = None, 0, 0
 
     async def _get_json(self, path: str, kind: type[Decoded]) -> Decoded:
-        return await self._in_time(self._http.get_json(self._address, path, kind))
+        return await self._await_with_timeout(self._http.get_json(self._address, path, kind))
 
-    async def _in_time(self, request: Awaitable[Decoded]) -> Decoded:
+    async def _await_with_timeout(self, request: Awaitable[Decoded]) -> Decoded:
         """Wait for a request. Raises LoginTimeoutError if only the login hangs, and TimeoutError if
         the whole node does.
         """
@@ -184,15 +184,15 @@ class CouchNode:
         finally:
             await cancel_and_wait(task)
 
-    async def _try(self, subject: str, name: NodeId, update: Awaitable[None]) -> None:
+    async def _run_optional_check(self, label: str, node: NodeId, update: Awaitable[None]) -> None:
         """Run an update without which the node can still be judged, and record its failure."""
         try:
             await update
-            self._skipped.pop(subject, None)
+            self._skipped.pop(label, None)
         except PollError as error:
             if isinstance(error, LoginTimeoutError):
                 raise
-            self._skipped[subject] = SkippedCheck(subject, error.detail, (name,))
+            self._skipped[label] = SkippedCheck(label, error.detail, (node,))
 
     async def _update_settings(self) -> None:
         admins, current, legacy, cluster = [
@@ -210,10 +210,10 @@ class CouchNode:
             members = await self._get_json(_MEMBER_DOCUMENTS, MemberDocuments)
             self._bad_placement = members.find_unusable_rule(placement)
 
-    async def _update_splits(self) -> None:
+    async def _update_split_jobs(self) -> None:
         self._splits = tuple(row.doc for row in (await self._get_json(_SPLIT_JOBS, SplitJobs)).rows)
 
-    async def _read_identity(self) -> tuple[NodeId, str]:
+    async def _read_name_and_version(self) -> tuple[NodeId, str]:
         # CouchDB verifies a password on every path, and any user may request this one.
         welcome = await self._get_json("/", Welcome)
         if re.match(r"[012]\.", welcome.version):
@@ -228,7 +228,9 @@ class CouchNode:
             raise
 
     async def _read_up_status(self) -> str:
-        status, body = response = await self._in_time(self._http.request(self._address, "/_up"))
+        status, body = response = await self._await_with_timeout(
+            self._http.request(self._address, "/_up")
+        )
         try:
             return decode(body, type=UpStatus).status
         except ValueError:
@@ -321,7 +323,7 @@ async def read_copy(http: HttpClient, address: Address, shard: Shard) -> Replica
         subject = f"range {shard.range} of database {shard.database}"
         raise PollError("other", f"unknown response (HTTP {status}) for {subject}") from None
     documents = info.doc_count + info.doc_del_count
-    return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_cut_off)
+    return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_truncated)
 
 
 async def read_last_change(

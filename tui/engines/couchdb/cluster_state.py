@@ -7,18 +7,18 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Literal
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 from tui.engines.couchdb.replies import MAINTENANCE, NodeReply
 from tui.engines.couchdb.shard_maps import (
     ShardMaps,
+    database_sort_key,
     differing_databases,
-    display_order,
-    have_separate_origins,
+    were_created_separately,
 )
 from tui.engines.errors import PollError
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 
-Absence = Literal["down", "unreachable", "hung", "disconnected", "maintenance", "removed"]
+AbsenceReason = Literal["down", "unreachable", "hung", "disconnected", "maintenance", "removed"]
 """The reason why a node can't use the copies of an owner."""
 
 
@@ -34,7 +34,7 @@ class ClusterState:
         self.members = self.usual_members.union(
             *(r.membership.cluster_nodes for r in replies.values() if r.name in self.usual_members)
         )
-        names = sorted(replies, key=natural_order)
+        names = sorted(replies, key=natural_sort_key)
         self.replies = {name: replies[name] for name in names if name in self.members}
         """The replies of the members. If no member responds, those of the former members."""
         self.replies = self.replies or dict(replies)
@@ -53,10 +53,14 @@ class ClusterState:
             key=lambda maps: (len(maps.by_database), maps.complete),
         )
         """The shard maps of the node that knows the most databases."""
-        self.removed_owners = sorted(self.maps.copy_counts.keys() - self.members, key=natural_order)
-        self.idle_members = sorted(self.members - self.maps.copy_counts.keys(), key=natural_order)
+        self.removed_owners = sorted(
+            self.maps.copy_counts.keys() - self.members, key=natural_sort_key
+        )
+        self.idle_members = sorted(
+            self.members - self.maps.copy_counts.keys(), key=natural_sort_key
+        )
         """The members that own no range."""
-        self.down = ordered(self.members - self.connected - self.hung)
+        self.down = sort_nodes(self.members - self.connected - self.hung)
         self.stopped = frozenset(
             n for n in self.down if n in errors and errors[n].kind == "refused"
         )
@@ -74,7 +78,7 @@ class ClusterState:
         }
 
     @cached_property
-    def differing(self) -> frozenset[str]:
+    def databases_with_differing_maps(self) -> frozenset[str]:
         """The databases whose shard maps differ between nodes."""
         return differing_databases(tuple(self._complete.values()))
 
@@ -87,21 +91,21 @@ class ClusterState:
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [
             name
-            for name in sorted(self.differing, key=display_order)
-            if have_separate_origins([maps[name] for maps in all_maps if name in maps])
+            for name in sorted(self.databases_with_differing_maps, key=database_sort_key)
+            if were_created_separately([maps[name] for maps in all_maps if name in maps])
         ]
 
-    def databases_hidden_by(self, outsider: NodeId) -> list[str]:
+    def databases_conflicting_with(self, non_member: NodeId) -> list[str]:
         """Return the databases that exist both in the cluster and, separately, on a node that isn't
         a member. If the node joins, only one shard map of each remains in use.
         """
-        ours, theirs = self.maps.by_database, self.outsiders[outsider].maps.by_database
+        ours, theirs = self.maps.by_database, self.outsiders[non_member].maps.by_database
         common = ours.keys() & theirs.keys()
-        return [name for name in common if have_separate_origins([ours[name], theirs[name]])]
+        return [name for name in common if were_created_separately([ours[name], theirs[name]])]
 
-    def nodes_with_other_map(self, database: str) -> tuple[NodeId, ...]:
+    def nodes_with_divergent_map(self, database: str) -> tuple[NodeId, ...]:
         """Return the nodes that lack a database's shard map, or else the nodes that have its least
-        common revision. The database must be in `differing`.
+        common revision. The database must be in `databases_with_differing_maps`.
         """
         holders: dict[str | None, list[NodeId]] = {}
         for name, maps in self._complete.items():
@@ -116,7 +120,7 @@ class ClusterState:
         """Return whether the cluster has other members, and all of them are down."""
         return 0 < len(self.members - {name}) == len(self.down)
 
-    def absence(self, observer: NodeReply, owner: NodeId) -> Absence | None:
+    def absence_reason(self, observer: NodeReply, owner: NodeId) -> AbsenceReason | None:
         """Return the reason why the node `observer` can't use the replicas on the node `owner`.
         Return None if it can use them.
         """
@@ -136,4 +140,4 @@ class ClusterState:
         responded to the poll.
         """
         running = (self.members & self.connected) - self.hung
-        return sorted(running - self.replies[name].membership.all_nodes, key=natural_order)
+        return sorted(running - self.replies[name].membership.all_nodes, key=natural_sort_key)

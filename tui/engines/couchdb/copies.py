@@ -20,6 +20,7 @@ from collections.abc import Collection, Iterator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
+from cluster.config import TimeUs
 from cluster.values.members import NodeId
 from tui.engines.couchdb.shard_maps import ShardMaps, comparable_ranges
 
@@ -64,7 +65,7 @@ class ReplicaState(NamedTuple):
     error: str = ""
     """The error that the node reports for the file. If it is set, the other fields are unknown."""
     is_cut_off: bool = False
-    """The value of `FileInfo.is_cut_off`."""
+    """The value of `FileInfo.is_truncated`."""
 
 
 class ReplicaLag(NamedTuple):
@@ -92,8 +93,8 @@ class CatchUpVerification(NamedTuple):
     """The copies that aren't known to have caught up, each with the number of missing documents."""
 
 
-Readings = Mapping[NodeId, ReplicaState]
-Plan = Mapping[Shard, Mapping[NodeId, tuple[str, ...]]]
+ReplicaStates = Mapping[NodeId, ReplicaState]
+ShardReadPlan = Mapping[Shard, Mapping[NodeId, tuple[str, ...]]]
 """The shards to read, each with the ranges that make up each owner's copy."""
 
 
@@ -110,10 +111,10 @@ class ReplicaTracker:
         self.passes = 0
         """Number of passes in which every range has had its turn."""
         self.verifications: dict[NodeId, CatchUpVerification] = {}
-        self.faults: dict[Shard, Readings] = {}
+        self.faults: dict[Shard, ReplicaStates] = {}
         """The copies that had an error or were cut off. The shard read longest ago comes first."""
         self._urgent: dict[Shard, None] = {}
-        """The shards that a verification needs to read. They come before those in `_queue`."""
+        """The shards that a verification needs to read. They come before those in `_mailbox_length`."""
         self._counts: dict[Shard, int] = {}
         """The highest document count of each shard with a goal, when the shard was last read."""
         self._queue: deque[Shard] = deque()
@@ -149,21 +150,21 @@ class ReplicaTracker:
             for goal in goals.values()
         )
 
-    def verify(self, node: NodeId, maps: ShardMaps, at: int) -> None:
-        """Start verifying that each copy on `node` has the writes that were made before `at`."""
+    def start_verification(self, node: NodeId, maps: ShardMaps, now: TimeUs) -> None:
+        """Start verifying that each copy on `node` has the writes that were made before `now`."""
         pending = {shard: 0 for shard, owners in _shards_with_owners(maps) if node in owners}
-        self.verifications[node] = CatchUpVerification(at, pending)
+        self.verifications[node] = CatchUpVerification(now, pending)
         self._urgent |= dict.fromkeys(pending)
 
-    def plan_round(self, maps: ShardMaps, at: int) -> Plan | None:
+    def plan_round(self, maps: ShardMaps, now: TimeUs) -> ShardReadPlan | None:
         """Return the shards to read in the next polling round, each mapped to its owners. Return
         None if no round is due.
         """
-        if at - self._round_at < ROUND_INTERVAL_US:
+        if now - self._round_at < ROUND_INTERVAL_US:
             return None
-        self._round_at = at
-        if not self._queue and at - self._pass_at >= PASS_INTERVAL_US:
-            self._start_range_scan(maps, at)
+        self._round_at = now
+        if not self._queue and now - self._pass_at >= PASS_INTERVAL_US:
+            self._start_range_scan(maps, now)
         limit = ROUND_RANGES if self.rounds else FIRST_ROUND_RANGES
         if not self.verifications:
             self._urgent.clear()
@@ -176,13 +177,13 @@ class ReplicaTracker:
             self.passes += not self._queue
         return {shard: _shard_owners(shard, maps) for shard in shards}
 
-    def _start_range_scan(self, maps: ShardMaps, at: int) -> None:
+    def _start_range_scan(self, maps: ShardMaps, now: TimeUs) -> None:
         self._queue = deque(shard for shard, _ in _shards_with_owners(maps))
-        self._pass_at, self.total = at, len(self._queue)
+        self._pass_at, self.total = now, len(self._queue)
         current = set(self._queue)
         self._in_sync = {s: value for s, value in self._in_sync.items() if s in current}
 
-    def needs_checkpoints(self, shard: Shard, copies: Readings) -> bool:
+    def needs_checkpoints(self, shard: Shard, copies: ReplicaStates) -> bool:
         """Return whether a shard's checkpoints should be read, because they might reveal lag that
         the document counts don't show.
         """
@@ -192,18 +193,22 @@ class ReplicaTracker:
             is_wanted and has_changes and self._in_sync.get(shard) != _hash_update_sequences(copies)
         )
 
-    def record_round(self, plan: Plan, readings: Mapping[Shard, Readings], at: int) -> None:
+    def record_round(
+        self, plan: ShardReadPlan, readings: Mapping[Shard, ReplicaStates], now: TimeUs
+    ) -> None:
         """Record the results of one polling round.
 
         If a shard is missing from `readings`, it couldn't be read, and its previous state is kept.
         """
-        self._first_round_at = self._first_round_at or at
+        self._first_round_at = self._first_round_at or now
         for shard, owners in plan.items():
             faults = self.faults.pop(shard, None)  # Reinsertion moves the shard to the end.
             if shard in readings:
                 copies = readings[shard].items()
                 faults = {node: c for node, c in copies if c.error or c.is_cut_off}
-                self._record(shard, owners, {node: c for node, c in copies if not c.error}, at)
+                self._update_shard_lag(
+                    shard, owners, {node: c for node, c in copies if not c.error}, now
+                )
             elif shard in self._goals:
                 self._goals[shard] = self._goals.pop(shard)
             if faults:
@@ -216,13 +221,15 @@ class ReplicaTracker:
                     self._urgent[shard] = None
         self.rounds += 1
 
-    def _record(self, shard: Shard, owners: Collection[NodeId], copies: Readings, at: int) -> None:
+    def _update_shard_lag(
+        self, shard: Shard, owners: Collection[NodeId], copies: ReplicaStates, now: TimeUs
+    ) -> None:
         previous, old_lags = self._goals.pop(shard, {}), self._lags.pop(shard, [])
         most = max((copy.documents for copy in copies.values()), default=0)
         is_busy = most > self._counts.pop(shard, most)
         is_complete = copies.keys() >= {*owners}
         latest = {copy.uuid: copy.last_change for copy in copies.values()}
-        current = _CatchUpTarget(at, most, latest, self._round_at if is_complete else 0)
+        current = _CatchUpTarget(now, most, latest, self._round_at if is_complete else 0)
         goals: dict[NodeId, _CatchUpTarget] = {}
         lags: list[ReplicaLag] = []
         for node, copy in copies.items():
@@ -237,16 +244,16 @@ class ReplicaTracker:
             elif _has_caught_up(copy, goal, current):
                 goals[node] = current
                 is_close = is_busy or missing <= TRAILING_DOCUMENTS_MAX
-                if is_close and at - goal.since < CHECKPOINT_GRACE_US:
+                if is_close and now - goal.since < CHECKPOINT_GRACE_US:
                     self._mark_replica_verified(shard, node, goal)
             else:
                 goals[node] = goal
                 lacks_documents = copy.documents < min(goal.documents, most)
-                if at - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
+                if now - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
                     lags.append(ReplicaLag(shard, node, missing))
             if node in goals and (verification := self.verifications.get(node)):
                 is_far = missing > TRAILING_DOCUMENTS_MAX and not is_busy
-                is_overdue = at - goals[node].since >= CHECKPOINT_GRACE_US
+                is_overdue = now - goals[node].since >= CHECKPOINT_GRACE_US
                 if is_far or is_overdue or shard in verification.pending:
                     verification.pending[shard] = missing
         if lags:
@@ -276,7 +283,7 @@ def _has_caught_up(copy: ReplicaState, goal: _CatchUpTarget, current: _CatchUpTa
     )
 
 
-def _hash_update_sequences(copies: Readings) -> int:
+def _hash_update_sequences(copies: ReplicaStates) -> int:
     return hash(frozenset((copy.uuid, copy.update_seq) for copy in copies.values()))
 
 

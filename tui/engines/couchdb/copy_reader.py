@@ -11,7 +11,13 @@ from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.client import read_checkpoints, read_copy, read_last_change
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import ROUND_RANGES, Plan, ReplicaState, ReplicaTracker, Shard
+from tui.engines.couchdb.copies import (
+    ROUND_RANGES,
+    ReplicaState,
+    ReplicaTracker,
+    Shard,
+    ShardReadPlan,
+)
 from tui.engines.errors import PollError
 from tui.engines.http import HttpClient
 
@@ -52,13 +58,13 @@ class ReplicaReader:
             task, self._task = self._task, None
             task.result()
 
-    async def _run_round(self, plan: Plan, addresses: Mapping[NodeId, Address]) -> None:
+    async def _run_round(self, plan: ShardReadPlan, addresses: Mapping[NodeId, Address]) -> None:
         readings: dict[Shard, dict[NodeId, ReplicaState]] = {shard: {} for shard in plan}
         failures: dict[NodeId, str] = {}
         slow: set[NodeId] = set()
         incomplete: set[Shard] = set()
 
-        async def read_all(shards: Plan, read: Reader) -> None:
+        async def read_all(shards: ShardReadPlan, read: Reader) -> None:
             queues = {
                 n: iter([s for s, owners in shards.items() if n in owners]) for n in addresses
             }

@@ -9,24 +9,24 @@ from typing import Final
 from cluster.values.evidence import Evidence, Requirement
 from cluster.values.observed import SkippedCheck
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import Readings, Shard
+from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases
 from tui.engines.couchdb.recovery import CatchUp
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import to_ring_layout
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 
 KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
 _ACTIVE_JOBS: Final = ("new", "running")
 _JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
 
 
-def gather_evidence(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
+def collect_evidence(
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
 ) -> Evidence:
     """Return the members, and the databases and operations that depend on them."""
     failing = {node for copies in faults.values() for node in copies}
-    usable = ordered(
+    usable = sort_nodes(
         state.members & state.connected - state.hung - {*state.in_maintenance, *failing}
     )
     logins = {r.logins.users_database if r.logins else "_users" for r in state.replies.values()}
@@ -47,13 +47,13 @@ def gather_evidence(
             requirements.append(Requirement("operation", subject, (name,)))
     for each in catch_ups:
         if each.remaining and not each.blockers:
-            nodes = ordered({each.node, *state.maps.co_owners([each.node])})
+            nodes = sort_nodes({each.node, *state.maps.co_owners([each.node])})
             subject = f"the catch-up of the copies on {each.node}"
             requirements.append(Requirement("operation", subject, nodes, len(nodes)))
-    return Evidence(ordered(state.members), tuple(requirements))
+    return Evidence(sort_nodes(state.members), tuple(requirements))
 
 
-def find_unverified(state: ClusterState) -> Iterator[SkippedCheck]:
+def find_skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
     """Yield the parts of the replies that the adapter doesn't know, or can't draw conclusions from."""
     for name, reply in state.replies.items():
         yield from reply.skipped
@@ -66,6 +66,6 @@ def find_unverified(state: ClusterState) -> Iterator[SkippedCheck]:
         for unknown in sorted({job.job_state for job in reply.splits}.difference(_JOB_STATES)):
             reason = f"a job has the unknown state {unknown!r}"
             yield SkippedCheck("the shard splits", reason, (name,))
-    if uneven := {name for names in state.maps.unevenly_split.values() for name in names}:
+    if uneven := {name for names in state.maps.unevenly_split_dbs.values() for name in names}:
         reason = "a shard is split on only some nodes, so only document counts are compared"
         yield SkippedCheck(f"the copies of {describe_databases(uneven)}", reason)

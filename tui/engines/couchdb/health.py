@@ -13,19 +13,19 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.engines.checks import SETTLE_US
-from tui.engines.couchdb.availability import Level, check_availability, find_shortage
+from tui.engines.couchdb.availability import Severity, check_availability, find_shortage
 from tui.engines.couchdb.client import LoginTimeoutError
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import Readings, Shard
+from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import (
+    databases_to_list,
     describe_databases,
-    first_databases,
     name_or_count,
 )
 from tui.engines.couchdb.recovery import CatchUp
 from tui.engines.couchdb.replies import OUT_OF_SERVICE
 from tui.engines.findings import CandidateFinding, connected_components
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import counted, joined, with_verb
 
 SYNC_US: Final = 3_000_000
@@ -40,13 +40,13 @@ RISKS: Final = frozenset((
 
 def check_cluster(
     state: ClusterState,
-    differing_names: Sequence[str],
+    differing_databases: Sequence[str],
     catch_ups: Sequence[CatchUp],
-    faults: Mapping[Shard, Readings],
+    faults: Mapping[Shard, ReplicaStates],
 ) -> Iterator[CandidateFinding]:
     """Yield the problems of a cluster, most severe first.
 
-    `differing_names` lists the databases whose shard maps differ between nodes. The database whose maps
+    `differing_databases` lists the databases whose shard maps differ between nodes. The database whose maps
     have differed for the longest time comes first.
     """
     by_subcode: dict[str, list[CandidateFinding]] = {}
@@ -66,12 +66,12 @@ def check_cluster(
     yield from by_subcode.get("below-quorum", ())
     yield from _check_invalid_maps(state)
     yield from _check_connections(state)
-    yield from _check_map_differences(state, differing_names)
+    yield from _check_map_differences(state, differing_databases)
     yield from _check_hung_nodes(state)
     yield from _check_node_errors(state)
     yield from _check_shard_files(faults)
     yield from by_subcode.get("copies-down", ())
-    yield from _check_idle_members_down(state)
+    yield from _check_shardless_members_down(state)
     if not explained.issuperset(state.removed_owners):
         yield from _check_removed_owners(state)
     yield from _check_catch_ups(state, catch_ups, faults)
@@ -83,7 +83,7 @@ def check_cluster(
     yield from _check_member_lists(state)
     yield from _check_placement(state)
     yield from _check_failed_splits(state)
-    yield from _check_idle_members(state)
+    yield from _check_shardless_members(state)
     yield from _check_setup(state)
 
 
@@ -91,7 +91,7 @@ def check_cluster(
 
 
 def _check_map_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := first_databases(state.shard_map_conflicts):
+    if rings := databases_to_list(state.shard_map_conflicts):
         name, short_cause = rings[0], "its shard map has a conflict"
         finding = Finding(
             "data-lost", f"Documents can be missing from {describe_databases(state.shard_map_conflicts)}",
@@ -103,35 +103,35 @@ def _check_map_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_databases_created_twice(state: ClusterState) -> Iterator[CandidateFinding]:
     if names := state.databases_created_twice:
-        nodes = state.nodes_with_other_map(names[0])
+        nodes = state.nodes_with_divergent_map(names[0])
         finding = Finding(
             "data-diverges", f"Some writes to {describe_databases(names)} will be hidden",
             f"it was created a second time on {joined(nodes)}", nodes,
-            short_cause="it was created twice", subcode="created-twice", rings=first_databases(names),
+            short_cause="it was created twice", subcode="created-twice", rings=databases_to_list(names),
         )  # fmt: skip
         yield CandidateFinding(finding, SYNC_US, hash(names[0]))
 
 
 def _check_map_differences(
-    state: ClusterState, differing_names: Sequence[str]
+    state: ClusterState, differing_databases: Sequence[str]
 ) -> Iterator[CandidateFinding]:
-    names = [name for name in differing_names if name not in state.databases_created_twice]
+    names = [name for name in differing_databases if name not in state.databases_created_twice]
     if not names:
         return
-    name, nodes = names[0], state.nodes_with_other_map(names[0])
+    name, nodes = names[0], state.nodes_with_divergent_map(names[0])
     kind = "a different" if name in state.replies[nodes[0]].maps.by_database else "no"
     finding = Finding(
         "owners-disagree", f"Requests for {describe_databases(names)} depend on the node",
         f"{with_verb(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
         next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync and disk errors",
         short_step="check the logs for mem3_sync errors", subcode="maps-differ",
-        rings=first_databases(names),
+        rings=databases_to_list(names),
     )  # fmt: skip
     yield CandidateFinding(finding, SYNC_US, hash(name))
 
 
 def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := first_databases(state.maps.invalid_databases):
+    if rings := databases_to_list(state.maps.invalid_databases):
         impact = f"Requests for {describe_databases(state.maps.invalid_databases)} can reach the wrong nodes"
         finding = Finding(
             "owners-disagree", impact, "by_node and by_range in its shard map don't match",
@@ -142,24 +142,24 @@ def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_removed_owners(state: ClusterState) -> Iterator[CandidateFinding]:
     removed = tuple(state.removed_owners)
-    if shortage := find_shortage(state.maps, frozenset(removed), Level.COPY_MISSING):
+    if shortage := find_shortage(state.maps, frozenset(removed), Severity.COPY_MISSING):
         reason = with_verb(removed, "was removed", "were removed")
         finding = Finding(
-            "copies-missing", f"A former member owns a copy of {shortage.extent_text}",
+            "copies-missing", f"A former member owns a copy of {shortage.affected_data_text}",
             f"{reason} from _nodes, but not from the shard maps", removed,
-            short=f"A former member owns {shortage.short_extent_text}", short_cause=reason,
+            short=f"A former member owns {shortage.short_affected_data_text}", short_cause=reason,
             subcode="removed-owner", rings=shortage.rings,
         )  # fmt: skip
         yield CandidateFinding(finding)
 
 
-def _check_idle_members(state: ClusterState) -> Iterator[CandidateFinding]:
+def _check_shardless_members(state: ClusterState) -> Iterator[CandidateFinding]:
     if not state.maps.complete:
         return
     if not state.maps.by_database:
         impact = "The cluster has no databases"
         yield CandidateFinding(Finding("owns-nothing", impact, alarm=False, subcode="no-databases"))
-    elif (idle := ordered({*state.idle_members} - {*state.down})) and not state.removed_owners:
+    elif (idle := sort_nodes({*state.idle_members} - {*state.down})) and not state.removed_owners:
         finding = Finding(
             "owns-nothing", f"{with_verb(idle, 'owns', 'own')} no shards",
             "CouchDB doesn't move existing shards to a new member", idle, alarm=False,
@@ -171,7 +171,7 @@ def _check_idle_members(state: ClusterState) -> Iterator[CandidateFinding]:
 def _check_failed_splits(state: ClusterState) -> Iterator[CandidateFinding]:
     for name, reply in state.replies.items():
         if failed := [job for job in reply.splits if job.job_state == "failed"]:
-            job, rings = failed[0], first_databases(each.database for each in failed)
+            job, rings = failed[0], databases_to_list(each.database for each in failed)
             finding = Finding(
                 "move-stuck", f"A shard split of database {job.database} failed on {name}",
                 f"the node reports {str(job.state_info.get('reason', 'no reason'))[:120]}", (name,),
@@ -219,12 +219,12 @@ def _check_setup(state: ClusterState) -> Iterator[CandidateFinding]:
 # --- copies ----------------------------------------------------------------------------------------
 
 
-def _check_shard_files(faults: Mapping[Shard, Readings]) -> Iterator[CandidateFinding]:
+def _check_shard_files(faults: Mapping[Shard, ReplicaStates]) -> Iterator[CandidateFinding]:
     """Report the copies that a node can't read, or to which it couldn't write."""
     copies = [(n, s.database, c.error) for s, each in faults.items() for n, c in each.items()]
     for is_error in {bool(error) for _, _, error in copies}:
         names, databases, errors = zip(*(c for c in copies if bool(c[2]) == is_error), strict=True)
-        nodes, subject = ordered(names), describe_databases({*databases})
+        nodes, subject = sort_nodes(names), describe_databases({*databases})
         finding = Finding(
             "copies-missing", f"{joined(nodes)} can't read a copy of {subject}", min(errors),
             short=f"{name_or_count(nodes)} can't read a copy", short_cause="a shard returns an error",
@@ -235,13 +235,13 @@ def _check_shard_files(faults: Mapping[Shard, Readings]) -> Iterator[CandidateFi
             short=f"A write failed on {name_or_count(nodes)}", short_cause="the disk might be full",
             subcode="write-failed",
         )  # fmt: skip
-        finding = replace(finding, nodes=nodes, rings=first_databases(databases))
+        finding = replace(finding, nodes=nodes, rings=databases_to_list(databases))
         # A write that is in progress can also end at a block, but not in two readings.
         yield CandidateFinding(finding, SYNC_US)
 
 
 def _check_catch_ups(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
 ) -> Iterator[CandidateFinding]:
     """Report the copies that serve requests although they might lack writes.
 
@@ -256,8 +256,11 @@ def _check_catch_ups(
     ]
     if not stale:
         return
-    nodes, documents = ordered(each.node for each in stale), sum(each.documents for each in stale)
-    rings = first_databases(name for each in stale for name in each.databases)
+    nodes, documents = (
+        sort_nodes(each.node for each in stale),
+        sum(each.documents for each in stale),
+    )
+    rings = databases_to_list(name for each in stale for name in each.databases)
     is_stuck = any(each.is_stalled or each.blockers for each in stale)
     is_stuck |= any(node in nodes for copies in faults.values() for node in copies)
     predicate = ("is behind", "are behind") if is_stuck else ("is catching up", "are catching up")
@@ -282,7 +285,7 @@ def _describe_maintenance(catch_ups: Sequence[CatchUp]) -> str:
 
 def _maintenance_finding(state: ClusterState, catch_ups: Sequence[CatchUp]) -> CandidateFinding:
     nodes, progress = state.in_maintenance, _describe_maintenance(catch_ups)
-    shortage = find_shortage(state.maps, frozenset(nodes), Level.COPY_MISSING)
+    shortage = find_shortage(state.maps, frozenset(nodes), Severity.COPY_MISSING)
     finding = Finding(
         "member-away", f"The copies on {joined(nodes)} serve no requests",
         "maintenance mode is on" + f", and {progress}" * bool(progress), nodes,
@@ -304,12 +307,12 @@ def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
         state.replies, lambda a, b: b not in missing.get(a, ()) and a not in missing.get(b, ())
     )
     first = sides[-1] if len(sides) > 1 else [max(missing, key=lambda name: len(missing[name]))]
-    peers = ordered(peer for name in first for peer in missing.get(name, ()))
-    peers = peers or ordered(name for name in missing if name not in first)
+    peers = sort_nodes(peer for name in first for peer in missing.get(name, ()))
+    peers = peers or sort_nodes(name for name in missing if name not in first)
     finding = Finding(
         "links-missing", f"Writes on {joined(first)} skip the copies on {joined(peers)}",
         "the nodes are running but not connected",
-        ordered((*missing, *(peer for peers in missing.values() for peer in peers))),
+        sort_nodes((*missing, *(peer for peers in missing.values() for peer in peers))),
         short=f"Writes on {name_or_count(first)} skip {name_or_count(peers)}",
         subcode="not-connected",
     )  # fmt: skip
@@ -317,7 +320,7 @@ def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
 
 
 def _check_hung_nodes(state: ClusterState) -> Iterator[CandidateFinding]:
-    if nodes := ordered(state.hung & state.members):
+    if nodes := sort_nodes(state.hung & state.members):
         impact = f"Requests to {joined(nodes)} hang"
         cause = f"{'it is' if len(nodes) == 1 else 'they are'} paused, overloaded or cut off"
         finding = Finding("member-away", impact, cause, nodes, subcode="member-hung")
@@ -329,7 +332,7 @@ def _check_node_errors(state: ClusterState) -> Iterator[CandidateFinding]:
     failing = {
         n: e for n, e in state.errors.items() if e.kind == "not-ready" and n in state.members
     }
-    if waiting := ordered(n for n, e in failing.items() if isinstance(e, LoginTimeoutError)):
+    if waiting := sort_nodes(n for n, e in failing.items() if isinstance(e, LoginTimeoutError)):
         # These nodes are victims, so the finding doesn't list them as its cause.
         finding = Finding(
             "answers-slow", f"Logins hang on {joined(waiting)}",
@@ -339,7 +342,7 @@ def _check_node_errors(state: ClusterState) -> Iterator[CandidateFinding]:
             subcode="logins-hang",
         )  # fmt: skip
         yield CandidateFinding(finding, SETTLE_US)
-    if nodes := ordered(failing.keys() - waiting):
+    if nodes := sort_nodes(failing.keys() - waiting):
         finding = Finding(
             "member-away", f"{with_verb(nodes, 'returns', 'return')} errors",
             failing[nodes[0]].detail, nodes, next_step=f"check the log of {joined(nodes)}",
@@ -348,8 +351,8 @@ def _check_node_errors(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, SYNC_US)
 
 
-def _check_idle_members_down(state: ClusterState) -> Iterator[CandidateFinding]:
-    if state.maps.complete and (nodes := ordered({*state.down} & {*state.idle_members})):
+def _check_shardless_members_down(state: ClusterState) -> Iterator[CandidateFinding]:
+    if state.maps.complete and (nodes := sort_nodes({*state.down} & {*state.idle_members})):
         finding = Finding(
             "member-away", "New databases can lack a copy",
             f"no node is connected to {joined(nodes)}, which {'owns' if len(nodes) == 1 else 'own'} no shards",
@@ -376,12 +379,12 @@ def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:
     for name in state.outsiders:
-        if databases := state.databases_hidden_by(name):
+        if databases := state.databases_conflicting_with(name):
             finding = Finding(
                 "data-diverges", f"Adding {name} would hide documents of {describe_databases(databases)}",
                 "the node is not a member, and has its own database with that name", (name,),
                 short=f"Adding {name} would hide documents", short_cause="it has its own databases",
-                subcode="same-name", rings=first_databases(databases),
+                subcode="same-name", rings=databases_to_list(databases),
             )  # fmt: skip
             yield CandidateFinding(finding)
     if nodes := tuple(name for name in state.outsiders if name not in state.removed_owners):

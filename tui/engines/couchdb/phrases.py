@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.engines.couchdb.shard_maps import display_order
+from tui.engines.couchdb.shard_maps import database_sort_key
 from tui.view.format import counted
 
 RINGS_MAX: Final = 32
@@ -18,15 +18,15 @@ def name_or_count(names: Sequence[NodeId]) -> str:
     return names[0] if len(names) == 1 else f"{len(names)} nodes"
 
 
-def first_databases(names: Iterable[str]) -> tuple[str, ...]:
+def databases_to_list(names: Iterable[str]) -> tuple[str, ...]:
     """Return the first few databases in display order, for `Finding.rings`."""
-    return tuple(sorted({*names}, key=display_order)[:RINGS_MAX])
+    return tuple(sorted({*names}, key=database_sort_key)[:RINGS_MAX])
 
 
-def describe_databases(names: Collection[str], logins: Collection[str] = ("_users",)) -> str:
+def describe_databases(names: Collection[str], auth_dbs: Collection[str] = ("_users",)) -> str:
     """Return a phrase such as "database shop and 2 other databases". Among system databases, it
-    names one of `logins`, which store the users.
+    names one of `auth_dbs`, which store the users.
     """
     more = f" and {counted(len(names) - 1, 'other database')}" if len(names) > 1 else ""
-    first = min(names, key=lambda name: (name.startswith("_"), name not in logins, name))
-    return f"database {first}{' (logins)' * (first in logins)}{more}"
+    first = min(names, key=lambda name: (name.startswith("_"), name not in auth_dbs, name))
+    return f"database {first}{' (logins)' * (first in auth_dbs)}{more}"

@@ -13,13 +13,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from cluster.config import TimeUs
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
-from tui.engines.couchdb.phrases import first_databases
+from tui.engines.couchdb.phrases import databases_to_list
 from tui.engines.couchdb.shard_maps import ShardMaps, find_added_owners
-from tui.engines.grouping import ordered
+from tui.engines.grouping import sort_nodes
 from tui.view.format import counted, joined
 
 START: Final = "Start the node"
@@ -76,7 +77,7 @@ class RecoveryMonitor:
         self._progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
         """The remaining copies and documents of each node, and the time of their last change."""
 
-    def start_verifications(self, state: ClusterState, at: int) -> None:
+    def start_verifications(self, state: ClusterState, now: TimeUs) -> None:
         """Start verifying the copies of the nodes that need it, and stop where it isn't possible."""
         verifications = self._copies.verifications
         self._unverified |= self._nodes_needing_catch_up(state)
@@ -89,23 +90,23 @@ class RecoveryMonitor:
                 self._unverified |= {name} & state.members
             elif name in self._unverified and state.maps.complete:
                 self._unverified.remove(name)
-                self._copies.verify(name, state.maps, at)
+                self._copies.start_verification(name, state.maps, now)
 
     def _nodes_needing_catch_up(self, state: ClusterState) -> set[NodeId]:
         """Return the members that are absent, have restarted, or were assigned new copies."""
-        names = {name for name in state.members if _absence_stage(state, name)}
+        names = {name for name in state.members if _stage_for_absent_node(state, name)}
         started_at = {name: reply.started_at for name, reply in state.replies.items()}
         names |= {name for name, at in started_at.items() if self._started_at.get(name, at) != at}
         self._started_at = {n: at for n, at in self._started_at.items() if n in state.members}
         self._started_at |= started_at
         if state.maps.complete and state.maps is not self._maps:
             names |= find_added_owners(self._maps or state.maps, state.maps)
-            uneven = (self._maps or state.maps).unevenly_split
-            names |= uneven.keys() - state.maps.unevenly_split.keys()
+            uneven = (self._maps or state.maps).unevenly_split_dbs
+            names |= uneven.keys() - state.maps.unevenly_split_dbs.keys()
             self._maps = state.maps
         return names
 
-    def measure_catch_ups(self, state: ClusterState, at: int) -> list[CatchUp]:
+    def measure_catch_ups(self, state: ClusterState, now: TimeUs) -> list[CatchUp]:
         """Return the progress of each responding node that is catching up.
 
         A finished catch-up is returned once, or for as long as the node is in maintenance mode.
@@ -113,7 +114,7 @@ class RecoveryMonitor:
         verifications, lags = self._copies.verifications, self._copies.lags
         catch_ups: list[CatchUp] = []
         progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
-        for name in ordered(state.replies.keys() & {*self._unverified, *verifications}):
+        for name in sort_nodes(state.replies.keys() & {*self._unverified, *verifications}):
             total = state.maps.copy_counts.get(name, 0)
             behind = {lag.shard: lag.documents for lag in lags if lag.node == name}
             pending = behind
@@ -124,13 +125,13 @@ class RecoveryMonitor:
             elif name in verifications:
                 pending = verifications[name].pending | behind
             amounts = len(pending) if name in verifications else total, sum(pending.values())
-            before, since = self._progress.get(name, (amounts, at))
-            progress[name] = amounts, since if before == amounts else at
+            before, since = self._progress.get(name, (amounts, now))
+            progress[name] = amounts, since if before == amounts else now
             catch_up = CatchUp(
-                name, total, *amounts, first_databases(s.database for s in behind or pending),
+                name, total, *amounts, databases_to_list(s.database for s in behind or pending),
                 _find_verification_blockers(state, name), name in state.in_maintenance, bool(behind),
-                is_stalled=bool(behind) and at - progress[name][1] >= STALL_US,
-                unevenly_split=first_databases(state.maps.unevenly_split.get(name, ())),
+                is_stalled=bool(behind) and now - progress[name][1] >= STALL_US,
+                unevenly_split=databases_to_list(state.maps.unevenly_split_dbs.get(name, ())),
             )  # fmt: skip
             if catch_up.is_done and not catch_up.in_maintenance:
                 verifications.pop(name, None)
@@ -144,8 +145,8 @@ class RecoveryMonitor:
         for name in state.removed_owners:
             detail = f"The shard maps still name {name}. CouchDB never moves its copies."
             yield RecoveryStage(name, MOVE_SHARDS, "manual", detail, 0, counts[name], "copies")
-        for name in ordered({*self._unverified, *by_node}):
-            if absence := _absence_stage(state, name):
+        for name in sort_nodes({*self._unverified, *by_node}):
+            if absence := _stage_for_absent_node(state, name):
                 yield absence
             elif name in state.replies and state.are_all_peers_down(name):
                 detail = f"No other member is running for {name} to connect to."
@@ -154,7 +155,7 @@ class RecoveryMonitor:
                 yield _catch_up_stage(by_node[name])
             elif name in counts:
                 detail = f"Internal replication updates the copies on {name} when it is reachable."
-                yield _copies_stage(name, "waiting", detail, 0, counts[name])
+                yield _replication_stage(name, "waiting", detail, 0, counts[name])
 
 
 def _find_verification_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
@@ -166,10 +167,10 @@ def _find_verification_blockers(state: ClusterState, name: NodeId) -> tuple[Node
     if name not in state.maps.copy_counts:
         return ()
     usable = state.replies.keys() & state.replies[name].membership.all_nodes
-    return ordered((state.maps.co_owners([name]) - usable).union(state.removed_owners))
+    return sort_nodes((state.maps.co_owners([name]) - usable).union(state.removed_owners))
 
 
-def _absence_stage(state: ClusterState, name: NodeId) -> RecoveryStage | None:
+def _stage_for_absent_node(state: ClusterState, name: NodeId) -> RecoveryStage | None:
     if name in state.hung or name in state.down:
         detail = f"CouchDB doesn't rebuild the copies of {name} on other nodes."
         return RecoveryStage(name, RESUME if name in state.hung else START, "manual", detail)
@@ -190,21 +191,23 @@ def _catch_up_stage(catch_up: CatchUp) -> RecoveryStage:
     name, total = catch_up.node, catch_up.total
     if catch_up.blockers:
         detail = f"The copies on {name} can't be verified without {joined(catch_up.blockers)}."
-        return _copies_stage(name, "waiting", detail, 0, total)
+        return _replication_stage(name, "waiting", detail, 0, total)
     if catch_up.unevenly_split and not catch_up.remaining:
         detail = f"The copies on {name} can't be verified until all copies have the same ranges."
-        return _copies_stage(name, "waiting", detail, 0, total)
+        return _replication_stage(name, "waiting", detail, 0, total)
     if catch_up.is_done:
         detail = f"Every copy on {name} has the writes that it missed."
-        return _copies_stage(name, "done", detail, total, total)
+        return _replication_stage(name, "done", detail, total, total)
     detail = f"The copies on {name} are being compared with the other copies."
     if catch_up.documents:
         detail = f"The copies on {name} still lack {counted(catch_up.documents, 'document')}."
     done = max(0, total - catch_up.remaining)
-    return _copies_stage(name, "running", detail, done, total)
+    return _replication_stage(name, "running", detail, done, total)
 
 
-def _copies_stage(
-    name: NodeId, state: StageState, detail: str, done: int, total: int
+def _replication_stage(
+    name: NodeId, state: StageState, detail: str, done_copies: int, total_copies: int
 ) -> RecoveryStage:
-    return RecoveryStage(name, CATCH_UP, state, detail, done, total, "copies", after_return=True)
+    return RecoveryStage(
+        name, CATCH_UP, state, detail, done_copies, total_copies, "copies", after_return=True
+    )

@@ -100,7 +100,7 @@ class FileInfo(Struct, frozen=True):
     sizes: FileSizes = FileSizes()
 
     @property
-    def is_cut_off(self) -> bool:
+    def is_truncated(self) -> bool:
         """Whether the file ends in the middle of a write. Every commit ends with a short header at
         the start of a block, whereas a full disk stops a write at the end of a block.
         """

@@ -139,17 +139,21 @@ def comparable_ranges(placement: Placement) -> dict[str, RangePartsByOwner]:
         parts |= {node: (*parts.get(node, ()), name) for node in owners}
         groups.append((first, max(last, name[9:]), parts))
     return {
-        whole: {node: own for node, own in parts.items() if sum(map(_size, own)) == _size(whole)}
+        whole: {
+            node: own
+            for node, own in parts.items()
+            if sum(map(_range_size, own)) == _range_size(whole)
+        }
         for first, last, parts in groups
         for whole in [f"{first}-{last}"]
     }
 
 
-def _size(name: str) -> int:
-    return int(name[9:], 16) - int(name[:8], 16) + 1
+def _range_size(hex_range: str) -> int:
+    return int(hex_range[9:], 16) - int(hex_range[:8], 16) + 1
 
 
-def display_order(database: str) -> tuple[bool, str]:
+def database_sort_key(database: str) -> tuple[bool, str]:
     """Return a sort key that puts system databases, such as `_users`, last."""
     return database.startswith("_"), database
 
@@ -165,8 +169,8 @@ class ShardMaps:
 
     @cached_property
     def databases_by_placement(self) -> dict[Placement, list[str]]:
-        """The database names grouped by placement. Each group is sorted by `display_order`."""
-        names = sorted(self.by_database, key=display_order)
+        """The database names grouped by placement. Each group is sorted by `database_sort_key`."""
+        names = sorted(self.by_database, key=database_sort_key)
         return group_pairs((self.by_database[name].placement, name) for name in names)
 
     @cached_property
@@ -190,7 +194,7 @@ class ShardMaps:
         return [name for name, each in self.by_database.items() if not each.valid]
 
     @cached_property
-    def unevenly_split(self) -> dict[NodeId, list[str]]:
+    def unevenly_split_dbs(self) -> dict[NodeId, list[str]]:
         """The databases in which each node has a range that overlaps a different range. Only the
         document counts of such copies can be compared.
         """
@@ -217,23 +221,25 @@ class ShardMaps:
         shared = (owners for owners in self._owner_sets if any(name in owners for name in names))
         return {owner for owners in shared for owner in owners}.difference(names)
 
-    def rings(self, members: frozenset[NodeId], only: str = "") -> dict[str, RingLayout]:
-        """Return the ring layout of each database, keyed by database name. If `only` is given,
+    def ring_layouts(
+        self, members: frozenset[NodeId], only_database: str = ""
+    ) -> dict[str, RingLayout]:
+        """Return the ring layout of each database, keyed by database name. If `only_database` is given,
         include only that database.
         """
-        if self._rings[0] != (members, only):
+        if self._rings[0] != (members, only_database):
             rings = {
                 name: layout
                 for placement, names in self.databases_by_placement.items()
                 for layout in [to_ring_layout(placement, members)]
                 for name in names
-                if only in ("", name)
+                if only_database in ("", name)
             }
-            self._rings = (members, only), rings
+            self._rings = (members, only_database), rings
         return self._rings[1]
 
 
-def have_separate_origins(versions: Collection[ShardMap]) -> bool:
+def were_created_separately(versions: Collection[ShardMap]) -> bool:
     """Return whether some maps of one database come from different requests to create it.
 
     Requests in the same second give the same suffix, but their first revisions can still differ.

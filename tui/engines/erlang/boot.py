@@ -19,7 +19,7 @@ from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.health.checker import READY_US, starting_application_finding
-from tui.engines.erlang.readers.stopped_applications import pairs
+from tui.engines.erlang.readers.stopped_applications import proplist_items
 from tui.view.format import with_verb
 
 BOOT_WAIT_S: Final = 10.0
@@ -48,12 +48,14 @@ class BootProgress(NamedTuple):
     uptime_s: int
 
 
-def parse_boot_progress(answer: object) -> BootProgress | None:
+def parse_boot_progress(response: object) -> BootProgress | None:
     """Parse the result of `BOOT_PROGRESS`, or return None if there is none."""
-    match answer:
+    match response:
         case ("value", ((internal, provided), list(applications), int(began), int(now)), _):
-            sections = {str(key): value for key, value in pairs(applications)}
-            names = tuple(sorted(str(name) for name, _ in pairs(sections.get("starting", []))))
+            sections = {str(key): value for key, value in proplist_items(applications)}
+            names = tuple(
+                sorted(str(name) for name, _ in proplist_items(sections.get("starting", [])))
+            )
             return BootProgress(provided != "started", internal != "started", names, now - began)
         case _:
             return None
@@ -79,19 +81,19 @@ class BootGate:
         """Whether the node has started, and the end of its boot hasn't been confirmed directly."""
         return self._connect_at is not None
 
-    def expect_boot(self) -> None:
+    def mark_as_booting(self) -> None:
         """Treat the node as booting when it next responds, because it is new or has exited."""
         self._is_expected, self._connect_at, self.progress = True, None, None
 
-    def raise_if_booting(self, creation: int) -> None:
+    def raise_if_booting(self, creation_id: int) -> None:
         """Raise BootingError unless the handshake with this creation of the node may complete."""
-        if self._is_expected or self._creation not in (None, creation):
+        if self._is_expected or self._creation not in (None, creation_id):
             self._connect_at, self.progress = self._clock() + BOOT_WAIT_S, None
-        self._creation, self._is_expected = creation, False
+        self._creation, self._is_expected = creation_id, False
         if self._connect_at is not None and self._clock() < self._connect_at:
             raise BootingError(self._node)
 
-    def record_relayed_progress(self, progress: BootProgress) -> None:
+    def record_progress(self, progress: BootProgress) -> None:
         """Allow or postpone the next connection, given the progress that a peer has read."""
         self.progress = progress
         self._connect_at = self._clock() + (BOOT_WAIT_S if self._is_booting(progress) else 0.0)
@@ -101,7 +103,7 @@ class BootGate:
         if the node is still booting.
         """
         if progress is not None and self._is_booting(progress):
-            self.record_relayed_progress(progress)
+            self.record_progress(progress)
             raise BootingError(self._node)
         self._connect_at = self.progress = None
 

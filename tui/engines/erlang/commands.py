@@ -42,18 +42,18 @@ class Shell(Enum):
         """Format a list of atoms."""
         return f"[{', '.join(map(self.format_atom, names))}]"
 
-    def call(self, module: str, function: str, *arguments: str) -> str:
+    def format_call(self, module: str, function: str, *arguments: str) -> str:
         """Format a call of an Erlang function. The arguments must already be formatted."""
         separator = "." if self is Shell.ELIXIR else ":"
         return f"{self.format_atom(module)}{separator}{function}({', '.join(arguments)})"
 
-    def connect_node(self, node: str) -> str:
-        return self.call("net_kernel", "connect_node", self.format_atom(node))
+    def format_connect_call(self, node: str) -> str:
+        return self.format_call("net_kernel", "connect_node", self.format_atom(node))
 
     def format_start_applications(self, names: Sequence[str]) -> str:
         """Format an expression that starts the applications and their dependencies."""
         if len(names) == 1:
-            return self.call("application", "ensure_all_started", self.format_atom(names[0]))
+            return self.format_call("application", "ensure_all_started", self.format_atom(names[0]))
         if self is Shell.ELIXIR:
             return f"Enum.map({self.format_atom_list(names)}, &Application.ensure_all_started/1)"
         return f"[application:ensure_all_started(A) || A <- {self.format_atom_list(names)}]"
@@ -61,8 +61,10 @@ class Shell(Enum):
     def format_stack_trace_call(self, process: str) -> str:
         """Format a call that returns the stack of a local process, which is given as `<0.N.N>`."""
         text = f'~c"{process}"' if self is Shell.ELIXIR else f'"{process}"'
-        pid = self.call("erlang", "list_to_pid", text)
-        return self.call("erlang", "process_info", pid, self.format_atom("current_stacktrace"))
+        pid = self.format_call("erlang", "list_to_pid", text)
+        return self.format_call(
+            "erlang", "process_info", pid, self.format_atom("current_stacktrace")
+        )
 
 
 def shell_language_of(node: BeamNodeState | None) -> Shell:

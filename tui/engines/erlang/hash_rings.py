@@ -24,13 +24,13 @@ from cluster.values.members import NodeId
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.replies import atoms, items, strip_elixir_prefix
+from tui.engines.erlang.replies import as_atoms, as_list, strip_elixir_prefix
 from tui.engines.erlang.rpc.calls import (
     REGISTERED,
     WATCH_DISCONNECT,
-    CallAnswer,
+    CallResult,
     RemoteCall,
-    remove_from_ring,
+    remove_from_ring_call,
     ring_members_call,
 )
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
@@ -54,56 +54,64 @@ class RingGuard:
     def __init__(
         self,
         node: str,
-        inspector: str,
-        call: Callable[[list[RemoteCall]], Awaitable[list[CallAnswer]]],
+        own_name: str,
+        send_calls: Callable[[list[RemoteCall]], Awaitable[list[CallResult]]],
     ) -> None:
         self._node = node
-        self.inspector = inspector
+        self.inspector = own_name
         """The node name of this client's connection."""
-        self._call = call
+        self._call = send_calls
         self._tables: list[Atom] = []
 
     async def discover_rings(self) -> None:
         """Request the node's registered names, and remember those that are rings."""
         (registered,) = await self._call([REGISTERED])
-        self.remember_rings(registered)
+        self.record_ring_names(registered)
 
-    def remember_rings(self, registered: CallAnswer) -> None:
+    def record_ring_names(self, process_names: CallResult) -> None:
         """Find the libring hash rings among a node's registered names, and store them for later
         checks.
         """
-        self._tables = [Atom(name) for name in atoms(registered) if name.startswith(RING_PREFIX)]
+        self._tables = [
+            Atom(name) for name in as_atoms(process_names) if name.startswith(RING_PREFIX)
+        ]
 
-    async def arm_removal_on_disconnect(self) -> None:
+    async def leave_rings_on_disconnect(self) -> None:
         """Make the node remove this client from its rings when the connection closes."""
         await self._call([WATCH_DISCONNECT])
 
-    async def check(self) -> None:
+    async def ensure_not_in_rings(self) -> None:
         """Remove this client from every ring that contains it, and raise JoinedRingError if there
         was one.
         """
-        replies = await self._call_each(ring_members_call, self._tables)
+        replies = await self._call_per_table(ring_members_call, self._tables)
         tables = [
             table
             for table, reply in replies.items()
-            if any(self.inspector in items(members) for members in items(reply))
+            if any(self.inspector in as_list(members) for members in as_list(reply))
         ]
         if not tables:
             return
-        results: dict[Atom, CallAnswer] = {}
+        results: dict[Atom, CallResult] = {}
         with suppress(ErlangError):
-            results = await self._call_each(lambda t: remove_from_ring(t, self.inspector), tables)
-        raise self._joined_error(tables, [table for table in tables if results.get(table) != "ok"])
+            results = await self._call_per_table(
+                lambda t: remove_from_ring_call(t, self.inspector), tables
+            )
+        raise self._joined_ring_error(
+            tables, [table for table in tables if results.get(table) != "ok"]
+        )
 
-    async def _call_each(
-        self, request: Callable[[Atom], RemoteCall], tables: list[Atom]
-    ) -> dict[Atom, CallAnswer]:
-        replies: list[CallAnswer] = []
+    async def _call_per_table(
+        self, make_call: Callable[[Atom], RemoteCall], tables: list[Atom]
+    ) -> dict[Atom, CallResult]:
+        replies: list[CallResult] = []
         for start in range(0, len(tables), RINGS_PER_REQUEST):
-            replies += await self._call([*map(request, tables[start : start + RINGS_PER_REQUEST])])
+            replies += await self._call(
+                [*map(make_call, tables[start : start + RINGS_PER_REQUEST])]
+            )
         return dict(zip(tables, replies, strict=True))
 
-    def _joined_error(self, tables: list[Atom], remaining: list[Atom]) -> JoinedRingError:
+    def _joined_ring_error(self, tables: list[Atom], still_in: list[Atom]) -> JoinedRingError:
         names = sorted(strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in tables)
         rings = f"{'ring' if len(names) == 1 else 'rings'} {joined([*map(NodeId, names)])}"
         cause = (
@@ -111,8 +119,8 @@ class RingGuard:
             "keys to its hidden node"
         )
         outcome = "It has removed its name"
-        if remaining:
-            calls = "; ".join(format_removal(table, self.inspector) for table in remaining)
+        if still_in:
+            calls = "; ".join(format_remove_node_call(table, self.inspector) for table in still_in)
             outcome = f"It could not remove its name, so run {calls} there if the name remains"
         step = (
             "If the ring has a node_whitelist, make it reject names that start with remsh. "
@@ -121,7 +129,7 @@ class RingGuard:
         return JoinedRingError(f"{cause}. {outcome}. {step}", short=cause)
 
 
-def format_removal(table: str, member: str) -> str:
+def format_remove_node_call(table: str, member: str) -> str:
     """Format the IEx call that removes a member from the ring in an ETS table."""
     ring = Shell.ELIXIR.format_atom(table.removeprefix(RING_PREFIX))
     return f"HashRing.Managed.remove_node({ring}, {Shell.ELIXIR.format_atom(member)})"

@@ -27,12 +27,12 @@ _TRAITS: Final = SystemTraits(
 )
 
 
-def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cuts: bool) -> Poll:
+def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cut_links: bool) -> Poll:
     """Advise ending an injected fault, instead of searching for a cause or treating a symptom."""
 
     def advise(finding: Finding) -> Finding:
         resume = [f"resume {name}" for name in finding.nodes if name in paused]
-        step = " and ".join(resume) or _HEAL * has_cuts
+        step = " and ".join(resume) or _HEAL * has_cut_links
         if not (step and finding.alarm and finding.code in _SYMPTOMS):
             return finding
         return replace(finding, next_step=step, first_step="", short_step="")
@@ -57,18 +57,22 @@ class LaunchedAdapter(ErlangAdapter):
         # A node that is being added counts once it runs, and a node that has left doesn't count.
         known = [n for n in started if n.process is not None or n.name in self._members.named]
         names = [node.name for node in known if not node.left]
-        self._members.set_named(names or self._members.named, (n.name for n in started if n.left))
+        self._members.set_seed_nodes(
+            names or self._members.named, (n.name for n in started if n.left)
+        )
         for node in known:
             member = self._members.nodes.get(node.name)
             if member and node.process is not None and member.boot.is_awaiting_boot:
-                member.boot.record_relayed_progress(BootProgress(False, False, (), 0))
+                member.boot.record_progress(BootProgress(False, False, (), 0))
         poll = await super().look(every_us)
-        poll = replace(poll, rows={n: self._with_access(n, row) for n, row in poll.rows.items()})
+        poll = replace(
+            poll, rows={n: self._with_port_and_shell(n, row) for n, row in poll.rows.items()}
+        )
         paused = {node.name for node in known if node.process is not None and node.process.paused}
-        return with_fault_advice(poll, paused, has_cuts=self._lab.network.has_cuts)
+        return with_fault_advice(poll, paused, has_cut_links=self._lab.network.has_cuts)
 
-    def _with_access(self, name: NodeId, row: PolledNode) -> PolledNode:
+    def _with_port_and_shell(self, name: NodeId, row: PolledNode) -> PolledNode:
         if name not in self._lab.ports:
             return row
-        port, shell = str(self._lab.ports[name]), str(self._lab.shell_of(name))
+        port, shell = str(self._lab.ports[name]), str(self._lab.remote_shell_path(name))
         return replace(row, extras=(*row.extras, (PORT_LABEL, port), (SHELL_LABEL, shell)))

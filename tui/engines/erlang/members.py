@@ -24,8 +24,8 @@ PROBE_EVERY_S: Final = 60.0
 class ClusterMembers:
     """The nodes that the adapter polls, and the rules for finding new nodes and missing nodes."""
 
-    def __init__(self, named: Iterable[NodeId], options: CallOptions) -> None:
-        self.named = tuple(named)
+    def __init__(self, seed_nodes: Iterable[NodeId], options: CallOptions) -> None:
+        self.named = tuple(seed_nodes)
         """The nodes that the user listed in the address."""
         self.nodes = {name: ErlangNode(name, options) for name in self.named}
         self._options = options
@@ -35,12 +35,12 @@ class ClusterMembers:
         probe.
         """
 
-    def set_named(self, names: Iterable[NodeId], departed: Iterable[NodeId]) -> None:
+    def set_seed_nodes(self, names: Iterable[NodeId], departed: Iterable[NodeId]) -> None:
         """Replace the listed nodes. The nodes in `departed` were stopped on purpose."""
         self.named, self._dismissed = tuple(names), frozenset(departed)
         self.nodes |= {n: ErlangNode(n, self._options) for n in self.named if n not in self.nodes}
 
-    def discover_new_nodes(self) -> bool:
+    def try_add_new_nodes(self) -> bool:
         """Add newly discovered nodes to the members, and return whether there were any."""
         listed = {
             other
@@ -53,7 +53,7 @@ class ClusterMembers:
         self.nodes |= {name: ErlangNode(name, self._options) for name in new}
         for name in listed.intersection(new):
             if not any(name in (peer.first_peers or ()) for peer in self.nodes.values()):
-                self.nodes[name].boot.expect_boot()  # It has joined since polling began.
+                self.nodes[name].boot.mark_as_booting()  # It has joined since polling began.
         return bool(new)
 
     def _nodes_to_probe(self) -> list[NodeId]:
@@ -82,11 +82,11 @@ class ClusterMembers:
             for name in (
                 *member.listing.disconnected,
                 *(peer for pair in member.responses.lost for peer in pair),
-                *_schema_nodes([member]),
+                *_database_members([member]),
             )
         }
 
-    def down(self, responding: Iterable[ErlangNode]) -> frozenset[NodeId]:
+    def down_nodes(self, responding: Iterable[ErlangNode]) -> frozenset[NodeId]:
         """Return the members that are down, including those that went down before polling began.
 
         Only the nodes from `expected` count, because a node remembers every former peer
@@ -100,8 +100,8 @@ class ClusterMembers:
         listings = [m.listing for m in nodes if m.listing is not None]
         known = Counter(name for listing in listings for name in listing.disconnected)
         lost = {name for member in nodes for pair in member.responses.lost for name in pair}
-        schema = _schema_nodes(nodes)
-        members = self.expected(nodes)
+        schema = _database_members(nodes)
+        members = self.expected_nodes(nodes)
         linked = {name for listing in listings for name in (*listing.nodes, *listing.hidden)}
         return frozenset(
             name
@@ -115,7 +115,7 @@ class ClusterMembers:
             )
         )
 
-    def absent(self, responding: Iterable[ErlangNode]) -> dict[NodeId, str]:
+    def absent_seed_errors(self, responding: Iterable[ErlangNode]) -> dict[NodeId, str]:
         """Return the nodes that the user listed but that no peer is connected to.
 
         Each node maps to its error message, which is empty if the node has exited.
@@ -129,26 +129,26 @@ class ClusterMembers:
             if listings and member.error_message and not member.other_cookie and not member.booting
         }
 
-    def expected(self, responding: Iterable[ErlangNode]) -> frozenset[NodeId]:
+    def expected_nodes(self, responding: Iterable[ErlangNode]) -> frozenset[NodeId]:
         """Return the nodes that are expected to be running, so that their absence is a problem.
 
         A node is expected if the user listed it, if it is in Mnesia's schema, or if it has been
         seen running a workload.
         """
         ran = {name for name, member in self.nodes.items() if has_workload(member.responses)}
-        return frozenset({*self.named, *_schema_nodes(responding), *(ran - self._dismissed)})
+        return frozenset({*self.named, *_database_members(responding), *(ran - self._dismissed)})
 
     def classify_unreachable(
         self,
-        silent: Mapping[NodeId, str],
-        other_cookie: frozenset[NodeId],
+        errors: Mapping[NodeId, str],
+        wrong_cookie: frozenset[NodeId],
         down_members: frozenset[NodeId],
     ) -> UnreachableNodes:
-        stuck = frozenset(name for name in silent if self.nodes[name].stuck)
-        full = frozenset(name for name in silent if self.nodes[name].full)
+        stuck = frozenset(name for name in errors if self.nodes[name].stuck)
+        full = frozenset(name for name in errors if self.nodes[name].full)
         rest = {
             name: message
-            for name, message in silent.items()
+            for name, message in errors.items()
             if name not in stuck | full and not self.nodes[name].booting
         }
         lost = {
@@ -158,13 +158,13 @@ class ClusterMembers:
         short = {
             name: member.short_error for name, member in self.nodes.items() if member.error_message
         }
-        exited = frozenset(name for name in silent if self.nodes[name].ended)
+        exited = frozenset(name for name in errors if self.nodes[name].ended)
         return UnreachableNodes(
-            other_cookie, stuck, lost, full, never_reached, down_members, {}, short, exited
+            wrong_cookie, stuck, lost, full, never_reached, down_members, {}, short, exited
         )
 
 
-def _schema_nodes(nodes: Iterable[ErlangNode]) -> set[NodeId]:
+def _database_members(nodes: Iterable[ErlangNode]) -> set[NodeId]:
     """Return the nodes that are in the Mnesia schema or the RabbitMQ cluster of any given node."""
     states = [node.responses for node in nodes]
     in_schema = {NodeId(name) for state in states for name in state.mnesia_schema}

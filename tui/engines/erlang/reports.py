@@ -26,10 +26,10 @@ def lost_links(responding: Iterable[ErlangNode]) -> Iterator[tuple[NodeId, NodeI
         yield from (p for p in permutations(pair, 2) if p[0] not in own or pair in own[p[0]])
 
 
-def isolated_nodes(
+def peers_of_isolated_nodes(
     listings: Mapping[NodeId, ConnectedNodes],
     views: Mapping[NodeId, Mapping[NodeId, PolledState]],
-    listed_nodes: frozenset[NodeId],
+    seed_nodes: frozenset[NodeId],
 ) -> dict[NodeId, frozenset[NodeId]]:
     """Find the nodes that respond but have no peers. Map each to the nodes that should be connected
     to it.
@@ -49,17 +49,17 @@ def isolated_nodes(
             other
             for other, peer_listing in listings.items()
             if other != name
-            and (name in views[other] or (name in listed_nodes and peer_listing.nodes))
+            and (name in views[other] or (name in seed_nodes and peer_listing.nodes))
         )
         if others:
             isolated[name] = others
     return isolated
 
 
-def build_health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamNodeState:
+def build_health_input(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNodeState:
     """Collect the data that the health checks need about one node.
 
-    `reported` contains the nodes whose state is reported separately, now or later.
+    `reported_nodes` contains the nodes whose state is reported separately, now or later.
     """
     state, listing = member.responses, member.listing or ConnectedNodes(frozenset())
     databases, schema = (
@@ -79,7 +79,7 @@ def build_health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamNodeSta
         frozenset(
             n
             for n in listing.disconnected | lost
-            if n not in reported and not n.startswith(INSPECTOR_PREFIXES)
+            if n not in reported_nodes and not n.startswith(INSPECTOR_PREFIXES)
         ),
         refused=state.mnesia_refused,
         reads=state.mnesia_reads,

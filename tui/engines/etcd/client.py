@@ -18,6 +18,7 @@ from typing import Final, Literal
 
 from msgspec.json import encode
 
+from cluster.config import TimeUs
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
@@ -43,9 +44,9 @@ from tui.engines.etcd.replies import (
     Refusal,
     Status,
     Token,
+    decode_json,
     parse_metrics,
-    parse_peer_port,
-    read,
+    parse_peer_scheme_and_port,
 )
 from tui.engines.http import HttpClient, HttpResponse
 from tui.engines.poller import Endpoint
@@ -134,13 +135,13 @@ class EtcdSession:
         if code != 200 and self._user and _is_login_required(response):
             async with self._login_lock:
                 if self._token == token:
-                    self._token = await self._log_in(address)
+                    self._token = await self._fetch_auth_token(address)
             code, response = await self._send(address, path, body, self._token)
         if code != 200:
             raise self._error_from_response(address, code, response)
         return response
 
-    async def _log_in(self, address: Address) -> str:
+    async def _fetch_auth_token(self, address: Address) -> str:
         if self._rejection is not None:
             raise self._rejection.with_traceback(None)
         login = encode({"name": self._user, "password": self._password})
@@ -149,7 +150,7 @@ class EtcdSession:
             error = self._error_from_response(address, code, response)
             self._rejection = None if error.retry else error
             raise error
-        return read(response, Token).token
+        return decode_json(response, Token).token
 
     async def _send(
         self, address: Address, path: str, body: bytes | None, token: str
@@ -160,7 +161,7 @@ class EtcdSession:
     def _error_from_response(self, address: Address, code: int, response: bytes) -> EtcdError:
         """Convert an error response to an `EtcdError` with advice."""
         try:
-            refusal = read(response, Refusal)
+            refusal = decode_json(response, Refusal)
         except ValueError:
             refusal = Refusal()
         text = (refusal.error or refusal.message).removeprefix("etcdserver: ")
@@ -247,7 +248,7 @@ class EtcdSession:
         A learner serves the member list only on its peer port. The port can be found only if it is
         specified on the member's command line.
         """
-        peer_port = parse_peer_port(await self._get(address, DEBUG_VARIABLES))
+        peer_port = parse_peer_scheme_and_port(await self._get(address, DEBUG_VARIABLES))
         # An unencrypted list must not direct a TLS session.
         if peer_port is None or peer_port[0] != self.scheme:
             return []
@@ -359,7 +360,9 @@ class EtcdMember:
                 REQUEST_TIMEOUT_S if self.members else FIRST_REQUEST_TIMEOUT_S
             ):
                 if not status.is_learner:  # A learner rejects this request.
-                    self.members = read(await request(at, MEMBERS, b"{}"), MemberList).members
+                    self.members = decode_json(
+                        await request(at, MEMBERS, b"{}"), MemberList
+                    ).members
                 elif self._endpoint.listed and now - self._peer_list_at >= LEARNER_LIST_INTERVAL_S:
                     self._peer_list_at, cluster_id = now, status.header.cluster_id
                     self.members = await self._session.fetch_members_via_peer_port(at, cluster_id)
@@ -368,10 +371,12 @@ class EtcdMember:
                 self._update_rates(await self._fetch_metrics(), now)
         can_read = status.leader and not status.is_learner and now >= self._reads_at
         if can_read and self.read_task is None:
-            self.read_task = asyncio.create_task(self.try_read(), name=f"etcd read {at}")
+            self.read_task = asyncio.create_task(
+                self.measure_read_latency(), name=f"etcd read {at}"
+            )
         return self
 
-    async def _fetch_status(self, now: float) -> Status:
+    async def _fetch_status(self, now_s: float) -> Status:
         """Request the member's status.
 
         If authentication blocks the request and the member has no leader, build a partial status
@@ -379,7 +384,7 @@ class EtcdMember:
         """
         request = self._session.request(self.address, STATUS, b"{}")
         if not self._session.has_user:
-            return read(await request, Status)
+            return decode_json(await request, Status)
         task = asyncio.create_task(request, name=f"etcd status {self.address}")
         try:
             await asyncio.wait([task], timeout=TOKEN_WAIT_S)
@@ -387,7 +392,7 @@ class EtcdMember:
             if not task.done() or (isinstance(error, EtcdError) and error.subcode == "no-leader"):
                 metrics = await self._fetch_metrics()
                 if metrics.member_id and not metrics.figures.get(HAS_LEADER_FIGURE):
-                    self._update_rates(metrics, now)
+                    self._update_rates(metrics, now_s)
                     self.is_partial = True
                     return Status(
                         Header(self.status.header.cluster_id, metrics.member_id),
@@ -395,14 +400,14 @@ class EtcdMember:
                         is_learner=bool(metrics.figures.get(IS_LEARNER_FIGURE)),
                     )
                 if metrics.member_id:
-                    await self._wait_for_token(task)
-            status = read(await task, Status)
+                    await self._await_authenticated_request(task)
+            status = decode_json(await task, Status)
             self.is_partial = False
             return status
         finally:
             await cancel_and_wait(task)
 
-    async def _wait_for_token(self, task: asyncio.Task[bytes]) -> None:
+    async def _await_authenticated_request(self, task: asyncio.Task[bytes]) -> None:
         """Wait for the pending status request to a member that is running and has a leader.
 
         Raise `EtcdError` if the request times out although the member still serves its metrics.
@@ -419,7 +424,7 @@ class EtcdMember:
         task, self.read_task = self.read_task, None
         await cancel_and_wait(task)
 
-    async def try_read(self) -> None:
+    async def measure_read_latency(self) -> None:
         """Make one linearizable read and record how long it takes."""
         began, refused = clock.now(), False
         self._read_began = began
@@ -444,15 +449,15 @@ class EtcdMember:
                 self._reads_at = asyncio.get_running_loop().time() + READ_RETRY_S
         self.read_task = None
 
-    def slowness(self, at: int) -> SlowPeriodAndMaxLatencyUs:
+    def read_slowness(self, now: TimeUs) -> SlowPeriodAndMaxLatencyUs:
         """Return two durations in microseconds: the time since reads became slow, and the latency
         of the slowest read.
         """
-        running_us = at - self._read_began if self.read_task is not None else 0
+        running_us = now - self._read_began if self.read_task is not None else 0
         if running_us < SLOW_S * 1e6:
             running_us = 0
-        since = self._slow_since or (self._read_began if running_us else at)
-        return at - since, max(self._slowest_us, running_us)
+        since = self._slow_since or (self._read_began if running_us else now)
+        return now - since, max(self._slowest_us, running_us)
 
     async def _fetch_metrics(self) -> MemberMetrics:
         """Fetch the metrics, or return an empty result if they aren't accessible."""
@@ -461,8 +466,8 @@ class EtcdMember:
         except (EtcdError, ValueError):
             return MemberMetrics()
 
-    def _update_rates(self, new: MemberMetrics, now: float) -> None:
-        old, elapsed_s = self.metrics.figures, max(now - self._metrics_at, 0.001)
+    def _update_rates(self, new: MemberMetrics, now_s: float) -> None:
+        old, elapsed_s = self.metrics.figures, max(now_s - self._metrics_at, 0.001)
 
         def counter_increase(name: str) -> float:
             return max(0.0, new.figures.get(name, 0.0) - old.get(name, 0.0)) if old else 0.0
@@ -473,10 +478,10 @@ class EtcdMember:
         self.sync_us = round(counter_increase(SYNC_SECONDS_FIGURE) / syncs * 1e6) if syncs else 0
         for disk in self.disks:
             disk.update(new.figures, clock.now())
-        self.metrics, self._metrics_at = new, now
+        self.metrics, self._metrics_at = new, now_s
 
     @property
-    def quota(self) -> int:
+    def quota_bytes(self) -> int:
         return self.status.db_size_quota or int(self.metrics.figures.get(QUOTA_FIGURE, 0))
 
     @property

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from cluster.config import TimeUs
 from tui.engines.etcd.replies import SLOW_DISK_BOUNDS_S
 
 SAMPLES_MIN: Final = 3
@@ -27,15 +28,15 @@ class _Totals(NamedTuple):
 class DiskLatency:
     """The recent latency of one kind of disk operation on one member."""
 
-    def __init__(self, histogram: str) -> None:
+    def __init__(self, metric_name: str) -> None:
         self.slow_us = 0
         """The mean latency in microseconds if most recent operations were slow, and 0 otherwise."""
-        self._histogram = histogram
+        self._histogram = metric_name
         self._baseline = _Totals()
         self._first_read_at = 0
         self._measure_until = 0
 
-    def update(self, metrics: Mapping[str, float], at: int) -> None:
+    def update(self, metrics: Mapping[str, float], now: TimeUs) -> None:
         """Record a reading of the member's metrics."""
         count = metrics.get(f"{self._histogram}_count", 0.0)
         if not count:
@@ -54,12 +55,12 @@ class DiskLatency:
         elif recent.slow and self._measure_until:
             self._measure_until = self._first_read_at + 3 * MEASURE_US
         if not self._first_read_at:
-            self._first_read_at = at
-            self._measure_until = at + MEASURE_US if totals.slow > 1 else 0
+            self._first_read_at = now
+            self._measure_until = now + MEASURE_US if totals.slow > 1 else 0
 
-    def is_slowness_unconfirmed(self, at: int) -> bool:
+    def is_slowness_unconfirmed(self, now: TimeUs) -> bool:
         """Return whether the disk might be slow and is still being measured.
 
         A one-shot command should wait until the measurement is complete.
         """
-        return at < self._measure_until
+        return now < self._measure_until

@@ -63,7 +63,7 @@ class Status(Struct, rename="camel"):
         return {Alarm(int(match[1] or 0), match[2] or "NONE") for match in matches if match}
 
     @property
-    def other_errors(self) -> list[str]:
+    def unrecognized_errors(self) -> list[str]:
         """The errors that are neither an alarm nor the absence of a leader."""
         return [e for e in self.errors if e != NO_LEADER and not _ALARM.fullmatch(e)]
 
@@ -98,18 +98,18 @@ class _DebugVariables(Struct):
 
 def parse_peer_members(raw: bytes) -> list[Member]:
     """Parse the response to `GET /members` on a peer port. Raises ValueError."""
-    entries = read(raw, list[_PeerPortMember])
+    entries = decode_json(raw, list[_PeerPortMember])
     return [Member(e.id, e.name, e.peers, e.clients, e.learner) for e in entries]
 
 
-def parse_peer_port(raw: bytes) -> tuple[str, int] | None:
+def parse_peer_scheme_and_port(debug_vars: bytes) -> tuple[str, int] | None:
     """Parse the scheme and the port number of a member's peer URL from its `/debug/vars` response.
 
     The values come from the member's command line. Return None if the command line doesn't specify
     them.
     """
     try:
-        command = " ".join(read(raw, _DebugVariables).cmdline)
+        command = " ".join(decode_json(debug_vars, _DebugVariables).cmdline)
     except ValueError:
         return None
     match = re.search(r" --?listen-peer-urls[ =](https?)://[^ ,]+:(\d{1,5})\b", command)
@@ -127,9 +127,9 @@ class Refusal(Struct):
     message: str = ""
 
 
-def read(raw: bytes, kind: type[_Answer]) -> _Answer:
-    """Decode a JSON response as `kind`. Raises ValueError."""
-    return Decoder(kind, strict=False).decode(raw)
+def decode_json(raw: bytes, response_type: type[_Answer]) -> _Answer:
+    """Decode a JSON response as `response_type`. Raises ValueError."""
+    return Decoder(response_type, strict=False).decode(raw)
 
 
 class MemberMetrics(NamedTuple):

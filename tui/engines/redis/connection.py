@@ -117,7 +117,7 @@ class ReplyParser:
                         rest = "\r\n".join((line, rest) if text is None else (line, text, rest))
                         self._needed = len(line) + length + 4
                         break
-                items.append(text if is_ascii else _decode(text))
+                items.append(text if is_ascii else _latin1_to_utf8(text))
             elif line[:1] == "*" and int(line[1:]) > 0:
                 if len(arrays) >= DEPTH_MAX:
                     raise ReplyTooLongError
@@ -153,7 +153,7 @@ def _reassemble_bulk_string(first: str | None, lines: Iterator[str], length: int
     return "\r\n".join(parts)
 
 
-def _decode(text: str) -> str:
+def _latin1_to_utf8(text: str) -> str:
     return text.encode("latin-1").decode(errors="replace")
 
 
@@ -165,7 +165,7 @@ def _parse_simple_reply(line: str) -> object:
         return [] if line == "*0" else None
     if kind not in ("+", "-"):
         raise ValueError("unknown reply type")
-    return _decode(text) if kind == "+" else ErrorReply(_decode(text))
+    return _latin1_to_utf8(text) if kind == "+" else ErrorReply(_latin1_to_utf8(text))
 
 
 class RedisConnection(asyncio.Protocol):
@@ -226,14 +226,14 @@ class RedisConnection(asyncio.Protocol):
             self.error = self.error or error
             self.close()
         if len(self._parser.replies) >= self._expected:
-            self._resume()
+            self._wake_waiter()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.error = self.error or exc or ConnectionResetError(ECONNRESET, "connection closed")
         if self._waiter is None:
             self._on_idle_close()
-        self._resume()
+        self._wake_waiter()
 
-    def _resume(self) -> None:
+    def _wake_waiter(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)

@@ -9,7 +9,7 @@ from cluster.input_limits import InputLimitError
 from cluster.values.members import Address
 from tui.engines.errors import PollError, PollErrorKind, classify_errno, describe_os_error
 from tui.engines.redis.connection import ErrorReply
-from tui.engines.redis.replies import InfoFields, number
+from tui.engines.redis.replies import InfoFields, int_or_zero
 from tui.engines.redis.slots import Outage, format_host_port
 from tui.view.format import counted
 
@@ -163,10 +163,10 @@ def not_a_cluster_error(address: Address, reply: ErrorReply, info: InfoFields) -
         subcode = "cluster-command-rejected"
         role = f"rejects CLUSTER NODES ({str(reply)[:60].strip()}), so it might be a proxy"
     elif info.get("role") in ("slave", "replica", "active-replica"):
-        host, port = info.get("master_host", "?")[:255], number(info.get("master_port", ""))
+        host, port = info.get("master_host", "?")[:255], int_or_zero(info.get("master_port", ""))
         subcode = "replication-replica"
         role = f"is a {product} replica of {format_host_port(host, port)} without cluster mode"
-    elif replicas := number(info.get("connected_slaves", "")):
+    elif replicas := int_or_zero(info.get("connected_slaves", "")):
         subcode = "replication-master"
         role = f"is a {product} master with {counted(replicas, 'replica')} and no cluster mode"
     else:

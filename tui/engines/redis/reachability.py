@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.client.connections import open_streams, reaches_announced_addresses
+from cluster.client.connections import has_no_address_mapping, open_streams
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.addresses import format_address
@@ -22,7 +22,7 @@ from tui.engines.poller import Endpoint
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.failures import OUTAGES, RedisError
 from tui.engines.redis.health.advice import refusal_finding
-from tui.engines.redis.replies import NodesLine, number
+from tui.engines.redis.replies import NodeEntry, int_or_zero
 from tui.engines.redis.slots import Outage
 from tui.view.format import joined, with_verb
 
@@ -87,7 +87,7 @@ class ReachabilityChecker:
         """The time of each node's first failure, and of its last contact with a peer until then."""
 
     def diagnose(
-        self, failed: Mapping[NodeId, RedisEndpoint], servers: Sequence[RedisServer], now: float
+        self, failed: Mapping[NodeId, RedisEndpoint], servers: Sequence[RedisServer], now_s: float
     ) -> Diagnosis:
         """Diagnose the nodes that can't be polled but are still in contact with their peers.
 
@@ -99,7 +99,7 @@ class ReachabilityChecker:
             return Diagnosis()
         alive = (line for s in servers for line in s.lines if line.state is MemberState.ALIVE)
         latest = {line.id: line for line in sorted(alive, key=lambda line: line.last_pong_us)}
-        is_translated = any(_is_unannounced_address(s.address, s.own_line) for s in servers)
+        is_translated = any(_is_unannounced_address(s.address, s.own_entry) for s in servers)
         findings: list[Finding] = []
         errors: dict[NodeId, PollError] = {}
         wrong_address: dict[NodeId, str] = {}
@@ -109,12 +109,12 @@ class ReachabilityChecker:
             if line is None or error is None:
                 continue
             if is_login_rejection(error):
-                findings.append(_login_finding(name, endpoint.address, error))
+                findings.append(_login_rejected_finding(name, endpoint.address, error))
             is_reached = outage_of(endpoint) == "drops" and not is_translated
             if endpoint.listed or endpoint.connected or is_reached:
                 continue
-            failed_at, heard_at = self._first_failures.get(endpoint, (now, 0))
-            heard_at = line.last_pong_us if now - failed_at < LATE_S else heard_at
+            failed_at, heard_at = self._first_failures.get(endpoint, (now_s, 0))
+            heard_at = line.last_pong_us if now_s - failed_at < LATE_S else heard_at
             self._first_failures[endpoint] = failed_at, heard_at
             is_running, is_refused = line.last_pong_us > heard_at, error.kind == "refused"
             is_closed = is_refused and _refuses_other_clients(line, servers)
@@ -128,13 +128,13 @@ class ReachabilityChecker:
                     "unreachable", f"{endpoint.address} is unreachable from here"
                 )
             else:
-                pending |= now - failed_at < HEARD_S
+                pending |= now_s - failed_at < HEARD_S
         if unreachable := sorted(errors.keys() - wrong_address.keys()):
             findings.insert(0, unreachable_members_finding(unreachable))
         return Diagnosis(tuple(findings), pending, frozenset(wrong_address.values()), errors)
 
 
-def _login_finding(name: NodeId, address: Address, error: RedisError) -> Finding:
+def _login_rejected_finding(name: NodeId, address: Address, error: RedisError) -> Finding:
     return Finding(
         OUT_OF_REACH, error.summary.replace(address, name), "peers report it as alive", (name,),
         alarm=False, subcode="login-rejected",
@@ -150,7 +150,7 @@ async def find_nodes_with_closed_port(servers: Sequence[RedisServer]) -> frozens
         if line.id != server.id and line.port and line.ip
     }
     announced = {
-        s.id: announced_addresses(lines[s.id], by_name=False)[0]
+        s.id: announced_addresses(lines[s.id], prefer_hostname=False)[0]
         for s in servers
         if s.id in lines and _is_unannounced_address(s.address, lines[s.id])
         and _refuses_other_clients(lines[s.id], servers)
@@ -201,27 +201,27 @@ def check_passwords(
     return (replace(finding, impact=impact, nodes=tuple(minority)),)
 
 
-def announced_addresses(line: NodesLine, *, by_name: bool) -> tuple[Address, ...]:
+def announced_addresses(node: NodeEntry, *, prefer_hostname: bool) -> tuple[Address, ...]:
     """Return the addresses that a node announces, in the order in which to try them.
 
-    The IP address normally comes first, because the host name might not resolve here. With `by_name`,
+    The IP address normally comes first, because the host name might not resolve here. With `prefer_hostname`,
     the host name comes first, because a TLS certificate is issued for that name.
     """
-    if line.host == line.ip and ":" not in line.ip:
-        return (Address(f"{line.ip}:{line.port}"),)
-    hosts = [line.host, line.ip] if by_name else [line.ip, line.host]
+    if node.host == node.ip and ":" not in node.ip:
+        return (Address(f"{node.ip}:{node.port}"),)
+    hosts = [node.host, node.ip] if prefer_hostname else [node.ip, node.host]
     distinct = dict.fromkeys(filter(None, hosts)) or [""]
-    return tuple(format_address(host, line.port) for host in distinct)
+    return tuple(format_address(host, node.port) for host in distinct)
 
 
-def _is_unannounced_address(address: Address, line: NodesLine) -> bool:
+def _is_unannounced_address(address: Address, node: NodeEntry) -> bool:
     """Return whether a node is polled at a different address than it announces."""
     host, _, port = address.rpartition(":")
-    has_other_ip = host[:1].isdigit() and line.ip[:1].isdigit() and host != line.ip
-    return bool(line.port) and (has_other_ip or number(port) != line.port)
+    has_other_ip = host[:1].isdigit() and node.ip[:1].isdigit() and host != node.ip
+    return bool(node.port) and (has_other_ip or int_or_zero(port) != node.port)
 
 
-def _refuses_other_clients(line: NodesLine, servers: Sequence[RedisServer]) -> bool:
+def _refuses_other_clients(node: NodeEntry, servers: Sequence[RedisServer]) -> bool:
     """Return whether a node that refuses this client's connections also refuses other clients.
 
     That is the case if its replicas can't reach it either, or if other nodes on its host respond at
@@ -229,12 +229,12 @@ def _refuses_other_clients(line: NodesLine, servers: Sequence[RedisServer]) -> b
     """
     return any(
         server.info.get("master_link_status") == "down"
-        if server.own_line.master == line.id
-        else server.own_line.ip == line.ip
-        and reaches_announced_addresses()
-        and not _is_unannounced_address(server.address, server.own_line)
+        if server.own_entry.master == node.id
+        else server.own_entry.ip == node.ip
+        and has_no_address_mapping()
+        and not _is_unannounced_address(server.address, server.own_entry)
         for server in servers
-        if server.id != line.id
+        if server.id != node.id
     )
 
 

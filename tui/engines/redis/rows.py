@@ -14,24 +14,24 @@ from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,
     InfoFields,
+    NodeEntry,
     NodeNameAssigner,
-    NodesLine,
     ReplicationOffset,
     build_ring_table,
     bus_queue_rows,
-    database_stats,
-    number,
+    int_or_zero,
+    keyspace_lines,
     replicated_partitions,
     replication_rows,
 )
-from tui.engines.redis.slots import RedisNodeAnswers, ranges_of, slots_text
+from tui.engines.redis.slots import NodeReplies, ranges_of, slots_text
 from tui.view.format import counted
 
 TABLES_MAX: Final = 8
 """Number of different slot tables that are cached."""
 
 
-def product_of(info: InfoFields) -> str:
+def product_name(info: InfoFields) -> str:
     """Return "redis" or "valkey"."""
     return "valkey" if "valkey_version" in info else "redis"
 
@@ -53,7 +53,7 @@ class PolledNodeBuilder:
         self._views: dict[RedisServer, tuple[dict[NodeId, PolledState], RingTable]] = {}
         """The member states and the slot table of each node, since the last change."""
 
-    def update(self, servers: Collection[RedisServer], member_ids: Collection[str]) -> None:
+    def update_members(self, servers: Collection[RedisServer], member_ids: Collection[str]) -> None:
         """Update the stored names and history after the working nodes' views of the cluster have
         changed.
 
@@ -67,19 +67,20 @@ class PolledNodeBuilder:
         removed = (n for id_, n in self.names.by_id.items() if member_ids and id_ not in member_ids)
         self.removed = dict.fromkeys(removed, PolledState(MemberState.LEFT))
 
-    def build(self, server: RedisServer, unresponsive: Collection[str]) -> PolledNode:
+    def build(self, server: RedisServer, unresponsive_ids: Collection[str]) -> PolledNode:
         """Build the `PolledNode` report of one node.
 
-        `unresponsive` contains the IDs of the nodes that don't serve clients.
+        `unresponsive_ids` contains the IDs of the nodes that don't serve clients.
         """
-        names, info, own = self.names.by_id, server.info, server.own_line
+        names, info, own = self.names.by_id, server.info, server.own_entry
         if server not in self._views:
             self._views[server] = self._member_states(server), self._ring_table(server)
         states, table = self._views[server]
         keys = sum(
-            number(stats.partition("keys=")[2].partition(",")[0]) for stats in database_stats(info)
+            int_or_zero(stats.partition("keys=")[2].partition(",")[0])
+            for stats in keyspace_lines(info)
         )
-        product, name = product_of(info), names[server.id]
+        product, name = product_name(info), names[server.id]
         reports = server.failure_reports.items()
         return PolledNode(
             name=name,
@@ -89,12 +90,12 @@ class PolledNodeBuilder:
             started_at=server.started_at,
             ring=table,
             syncing_partitions=replicated_partitions(table, name)
-            if _lacks_data(server, own, unresponsive)
+            if _is_replica_behind(server, own, unresponsive_ids)
             else (),
             keys=keys,
             operations_per_s=server.rates.get("commands" if own.slots else "lookups", 0.0),
             extras=tuple(self._detail_rows(server, own)),
-            resident_bytes=number(info.get("used_memory_rss", "")),
+            resident_bytes=int_or_zero(info.get("used_memory_rss", "")),
             last_contact={
                 names[line.id]: line.last_pong_us for line in server.lines if line.last_pong_us
             },
@@ -108,7 +109,9 @@ class PolledNodeBuilder:
         states = dict(self.removed)
         for line in server.lines:
             is_own = line.id == server.id
-            address = server.address if is_own else announced_addresses(line, by_name=True)[0]
+            address = (
+                server.address if is_own else announced_addresses(line, prefer_hostname=True)[0]
+            )
             states[self.names.by_id[line.id]] = PolledState(line.state, address)
         return states
 
@@ -124,7 +127,7 @@ class PolledNodeBuilder:
             self._tables[key] = build_ring_table(server.lines, self.names.by_id, self.last_masters)
         return self._tables[key]
 
-    def _detail_rows(self, server: RedisServer, own: NodesLine) -> list[DetailRow]:
+    def _detail_rows(self, server: RedisServer, own: NodeEntry) -> list[DetailRow]:
         """Return the Redis-specific rows of a node's details."""
         names, info, rates = self.names.by_id, server.info, server.rates
         slot_count = sum(last - first + 1 for first, last in own.slots)
@@ -140,7 +143,7 @@ class PolledNodeBuilder:
             details.append(("cluster", info["cluster_state"]))
         if own.master and info.get("master_link_status", "up") != "up":
             details.append(("its master's link", info["master_link_status"]))
-        backlog = number(info.get("repl_backlog_size", "")) or BACKLOG
+        backlog = int_or_zero(info.get("repl_backlog_size", "")) or BACKLOG
         shard = [line for line in server.lines if line.master == own.id]
         ids = (own.id, own.master, *(line.id for line in shard))
         offsets = {id_: self._replication_offset_of(id_, server) for id_ in ids}
@@ -148,7 +151,7 @@ class PolledNodeBuilder:
         if "commands" in rates:
             details.append(("commands", f"{rates['commands']:,.0f}/s"))
         if "used_memory" in info:
-            details.append(("data", f"{number(info['used_memory']) / 1e6:,.1f} MB"))
+            details.append(("data", f"{int_or_zero(info['used_memory']) / 1e6:,.1f} MB"))
         if info.get("availability_zone"):  # Only Valkey reports this.
             details.append(("zone", info["availability_zone"]))
         if "messages" in rates:
@@ -157,23 +160,27 @@ class PolledNodeBuilder:
         rows = details + lag_rows if own.master else lag_rows + details
         return rows + bus_queue_rows(server.bus_queues, names)
 
-    def _replication_offset_of(self, id_: str, observer: RedisServer) -> ReplicationOffset | None:
+    def _replication_offset_of(
+        self, node_id: str, observer: RedisServer
+    ) -> ReplicationOffset | None:
         """Return the replication offset of a node.
 
         The node's own report is used if it comes from the same survey as the report of `observer`.
         Otherwise, the value comes from `observer`.
         """
-        server = self._servers.get(id_)
-        own = server.offsets.get(id_) if server and server.survey == observer.survey else None
-        return own or observer.offsets.get(id_)
+        server = self._servers.get(node_id)
+        own = server.offsets.get(node_id) if server and server.survey == observer.survey else None
+        return own or observer.offsets.get(node_id)
 
 
-def _lacks_data(server: RedisServer, own: NodesLine, unresponsive: Collection[str]) -> bool:
+def _is_replica_behind(
+    server: RedisServer, replica: NodeEntry, unresponsive: Collection[str]
+) -> bool:
     """Return whether a replica is missing data that its running master has. This is the case while
     the replica is syncing or disconnected.
     """
-    master = next((line for line in server.lines if line.id == own.master), None)
+    master = next((line for line in server.lines if line.id == replica.master), None)
     if master is None or master.state is not MemberState.ALIVE or master.id in unresponsive:
         return server.syncing
-    replies = RedisNodeAnswers(server.id, server.lines, server.info)
+    replies = NodeReplies(server.id, server.lines, server.info)
     return server.syncing or is_link_down(replies) is True

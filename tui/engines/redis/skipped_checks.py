@@ -9,7 +9,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.redis.client import RedisServer
-from tui.engines.redis.replies import PAUSE_PROBE, InfoFields, number
+from tui.engines.redis.replies import PAUSE_PROBE, InfoFields, int_or_zero
 
 _FROM_INFO: Final = "writes, keys and replication"
 _UNREAD_REASONS: Final = {
@@ -23,11 +23,11 @@ _MAJOR_VERSIONS: Final[dict[str, tuple[int, ...]]] = {
 """The known versions of each product. The other products also report a Redis version."""
 
 
-def _unknown_version(info: InfoFields) -> str:
+def _unknown_version_reason(info: InfoFields) -> str:
     """Return the reason why a server's version isn't known, or an empty string if it is."""
     for product, majors in _MAJOR_VERSIONS.items():
         if version := info.get(f"{product}_version"):
-            is_known = number(version.partition(".")[0]) in majors
+            is_known = int_or_zero(version.partition(".")[0]) in majors
             return "" if is_known else f"{product.title()} {version[:20]} is an unknown version"
     return "the server reports no version"
 
@@ -44,7 +44,7 @@ def skipped_checks(
         info = server.info
         if "run_id" not in info:
             gaps.setdefault((_FROM_INFO, "INFO is not permitted"), []).append(name)
-        elif version := _unknown_version(info):
+        elif version := _unknown_version_reason(info):
             gaps.setdefault(("the meaning of the replies", version), []).append(name)
         if server.unknown_entry:
             reason = f"CLUSTER NODES has an unknown entry ({server.unknown_entry})"

@@ -21,17 +21,17 @@ from tui.engines.poll import LoggedFact, PolledNode
 from tui.engines.serf.replies import (
     WAITING_MAX,
     Coordinate,
-    SerfAnswer,
     SerfCoordinate,
     SerfLogLine,
     SerfMembers,
     SerfProtocol,
     SerfProtocolError,
+    SerfResponse,
     SerfStats,
     build_polled_node,
+    convert_body,
     parse_log_fact,
     printable_name,
-    read,
     round_trip_us,
 )
 
@@ -48,9 +48,11 @@ OLD_LINES_S: Final = 0.5
 class SerfError(PollError):
     """A failure to read a Serf agent."""
 
-    def __init__(self, detail: str = "", kind: PollErrorKind = "other", short: str = "") -> None:
+    def __init__(
+        self, detail: str = "", kind: PollErrorKind = "other", short_detail: str = ""
+    ) -> None:
         super().__init__(kind, detail)
-        self.short = short
+        self.short = short_detail
         """A short form of `detail` for narrow terminals. Empty if there is none."""
 
 
@@ -64,7 +66,7 @@ class SerfAgent:
     def __init__(
         self,
         address: Address,
-        key: str,
+        auth_key: str,
         on_fact: Callable[[LoggedFact], None],
         on_change: Callable[[], None] = lambda: None,
     ) -> None:
@@ -84,7 +86,7 @@ class SerfAgent:
         """A description of the first entry of the member list that wasn't understood."""
         self.hosts = frozenset((host_of(address),))
         """The agent's host name and the IP addresses that it resolves to."""
-        self._key = key
+        self._key = auth_key
         self._on_fact = on_fact
         self._on_change = on_change
         self._writer: asyncio.StreamWriter | None = None
@@ -105,8 +107,8 @@ class SerfAgent:
         try:
             if self._writer is None:
                 await self._open()
-            members = read(await self._request("members"), SerfMembers).members
-            stats = read(await self._request("stats"), SerfStats)
+            members = convert_body(await self._request("members"), SerfMembers).members
+            stats = convert_body(await self._request("stats"), SerfStats)
             row = build_polled_node(members, stats, self.address)
             if row is None:
                 raise SerfRefusedError(f"the agent at {self.address} does not report its name")
@@ -115,7 +117,7 @@ class SerfAgent:
             self.gossip_address = own_state.address if own_state else Address("")
             self.encrypted = stats.serf.get("encrypted") == "true"
             self.tags = {printable_name(m.name): m.tags for m in members if m.name}
-            self.unknown_part = next(filter(None, (m.unknown_part for m in members)), "")
+            self.unknown_part = next(filter(None, (m.unsupported_reason for m in members)), "")
             await self._refresh_coordinate(row)
         except SerfProtocolError:
             raise self._wrong_protocol_error() from None
@@ -123,35 +125,37 @@ class SerfAgent:
 
     # --- coordinates -----------------------------------------------------------------------------
 
-    async def _refresh_coordinate(self, row: PolledNode) -> None:
+    async def _refresh_coordinate(self, node: PolledNode) -> None:
         """Fetch the network coordinate of one member. The first call fetches the agent's own
         coordinate, and later calls rotate through all members.
         """
         if not self._has_coordinates:
             return
         self._coordinates = {
-            name: c for name, c in self._coordinates.items() if name in row.opinions
+            name: c for name, c in self._coordinates.items() if name in node.opinions
         }
-        name = next((n for n in (row.name, *row.opinions) if n not in self._coordinates), None)
+        name = next((n for n in (node.name, *node.opinions) if n not in self._coordinates), None)
         if name is None:
             name = next(iter(self._coordinates))
             # Move the member to the end of the rotation.
             self._coordinates[name] = self._coordinates.pop(name)
         try:
-            response = read(await self._request("get-coordinate", {"Node": name}), SerfCoordinate)
+            response = convert_body(
+                await self._request("get-coordinate", {"Node": name}), SerfCoordinate
+            )
         except SerfRefusedError:
             self._has_coordinates = False
             return
         self._coordinates[name] = response.coord if response.ok and response.coord else Coordinate()
 
-    def _estimate_round_trips_us(self, row: PolledNode) -> dict[NodeId, int]:
-        own_coordinate = self._coordinates.get(row.name)
+    def _estimate_round_trips_us(self, node: PolledNode) -> dict[NodeId, int]:
+        own_coordinate = self._coordinates.get(node.name)
         if own_coordinate is None:
             return {}
         round_trips = {
             name: round_trip_us(own_coordinate, self._coordinates[name])
-            for name in row.opinions
-            if name != row.name and name in self._coordinates
+            for name in node.opinions
+            if name != node.name and name in self._coordinates
         }
         return {name: us for name, us in round_trips.items() if us}
 
@@ -191,7 +195,7 @@ class SerfAgent:
         future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._pending[self._seq] = future
         has_body = command in ("members", "stats", "get-coordinate")
-        self._protocol.expect(self._seq, has_body=has_body, streams=command == "monitor")
+        self._protocol.expect_response(self._seq, has_body=has_body, is_stream=command == "monitor")
         packed = encode({"Command": command, "Seq": self._seq})
         writer.write(packed + (encode(body) if body is not None else b""))
         try:
@@ -221,7 +225,7 @@ class SerfAgent:
             self._on_change()
         self._fail_pending_requests(error)
 
-    def _on_response(self, response: SerfAnswer) -> None:
+    def _on_response(self, response: SerfResponse) -> None:
         future = self._pending.pop(response.seq, None)
         if response.error:
             message = f"the agent at {self.address} rejected the request: {response.error}"
@@ -236,7 +240,7 @@ class SerfAgent:
             if not future.done():
                 future.set_result(response.body)
         elif response.seq == self._monitor_seq and self.name:
-            line = read(response.body, SerfLogLine).log
+            line = convert_body(response.body, SerfLogLine).log
             fact = parse_log_fact(line, self.name, clock.now())
             if asyncio.get_running_loop().time() < self._replay_until:
                 return

@@ -49,8 +49,8 @@ class FailedAgent(NamedTuple):
 AgentsAndCandidates = tuple[list[FailedAgent], frozenset[NodeId]]
 
 
-def diagnose_silent_agents(
-    failed_agents: list[FailedAgent], rows: Mapping[NodeId, PolledNode]
+def identify_and_diagnose_agents(
+    failed_agents: list[FailedAgent], replies: Mapping[NodeId, PolledNode]
 ) -> tuple[dict[Address, NodeId], tuple[Finding, ...]]:
     """Diagnose the agents that the user listed but that can't be polled. Return their member names
     by address, and the findings.
@@ -59,11 +59,11 @@ def diagnose_silent_agents(
     report the failure. A known member that refuses connections is reported by a `ProcessObserved`
     fact instead.
     """
-    if not failed_agents or not rows:
+    if not failed_agents or not replies:
         return {}, ()
-    unpolled = _unpolled_members(rows)
+    unpolled = _unpolled_members(replies)
     up = {name for name, opinion in unpolled.items() if opinion.state is MemberState.ALIVE}
-    names, unmatched = _match_agents_to_members(failed_agents, rows, unpolled)
+    names, unmatched = _match_agents_to_members(failed_agents, replies, unpolled)
     findings = [
         finding
         for agent in failed_agents
@@ -126,7 +126,7 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
 
 
 def find_unjoined_agents(
-    rows: Mapping[NodeId, PolledNode], encrypted: frozenset[NodeId] = frozenset()
+    replies: Mapping[NodeId, PolledNode], encrypted_nodes: frozenset[NodeId] = frozenset()
 ) -> Iterator[Finding]:
     """Yield findings for responding agents that have not joined or rejoined the largest group.
 
@@ -135,29 +135,31 @@ def find_unjoined_agents(
     """
 
     def are_joined(x: NodeId, y: NodeId) -> bool:
-        opinions = [o for o in (rows[x].opinions.get(y), rows[y].opinions.get(x)) if o is not None]
+        opinions = [
+            o for o in (replies[x].opinions.get(y), replies[y].opinions.get(x)) if o is not None
+        ]
         return len(opinions) == 2 or any(o.state is MemberState.ALIVE for o in opinions)
 
     largest, *rest = sorted(
-        connected_components(rows, are_joined),
-        key=lambda part: (len(part), max(len(rows[name].opinions) for name in part)),
+        connected_components(replies, are_joined),
+        key=lambda part: (len(part), max(len(replies[name].opinions) for name in part)),
         reverse=True,
     ) or [[]]
-    own_state = rows[largest[0]].opinions.get(largest[0]) if largest else None
+    own_state = replies[largest[0]].opinions.get(largest[0]) if largest else None
     join_address = own_state.address if own_state is not None and own_state.address else "ADDRESS"
     for part in rest:
-        known = any(name in rows[other].opinions for other in largest for name in part)
+        known = any(name in replies[other].opinions for other in largest for name in part)
         if len(largest) == 1 and not known:
             continue
         status, pronoun = ("is up", "it") if len(part) == 1 else ("are up", "them")
         verb = "reports" if len(largest) == 1 else "report"
         unaware = f"still {verb} {pronoun} as dead" if known else f"do not know {pronoun}"
         impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
-        cause, step = "", f"serf join -rpc-addr={rows[part[0]].polled_address} {join_address}"
+        cause, step = "", f"serf join -rpc-addr={replies[part[0]].polled_address} {join_address}"
         subcode = "not-rejoined" if known else "never-joined"
         # The two groups can't decode each other's messages.
-        if (part[0] in encrypted) != (largest[0] in encrypted):
-            encrypting = largest if largest[0] in encrypted else part
+        if (part[0] in encrypted_nodes) != (largest[0] in encrypted_nodes):
+            encrypting = largest if largest[0] in encrypted_nodes else part
             key = "with the same key" if encrypting is largest else "without encryption"
             cause = f"only {with_verb(encrypting, 'uses', 'use')} -encrypt"
             step = f"restart {joined(part)} {key}"
@@ -173,7 +175,7 @@ def find_unjoined_agents(
         )
 
 
-def _unpolled_members(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledState]:
+def _unpolled_members(replies: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledState]:
     """Return the states of the members that didn't respond to the poll.
 
     A member is alive only if every responding agent reports it as alive. A former member whose
@@ -181,9 +183,9 @@ def _unpolled_members(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledS
     """
     states: dict[NodeId, PolledState] = {}
     used_addresses: set[Address] = set()
-    for row in rows.values():
+    for row in replies.values():
         for name, opinion in row.opinions.items():
-            if name in rows:
+            if name in replies:
                 used_addresses.add(opinion.address)
             elif name not in states or opinion.state is not MemberState.ALIVE:
                 states[name] = opinion
@@ -194,7 +196,7 @@ def _unpolled_members(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledS
 
 def _match_agents_to_members(
     failed_agents: list[FailedAgent],
-    rows: Mapping[NodeId, PolledNode],
+    replies: Mapping[NodeId, PolledNode],
     unpolled: Mapping[NodeId, PolledState],
 ) -> tuple[dict[Address, NodeId], list[AgentsAndCandidates]]:
     """Work out which cluster member each unreachable agent is.
@@ -210,7 +212,7 @@ def _match_agents_to_members(
     names = {agent.address: agent.name for agent in failed_agents if agent.name}
     port_offsets = {
         port_of(row.polled_address) - port_of(row.opinions[row.name].address)
-        for row in rows.values()
+        for row in replies.values()
         if row.name in row.opinions and row.opinions[row.name].address
     }
 

@@ -18,6 +18,7 @@ from typing import Any, Final, TypeVar, cast
 
 from msgspec import Struct, ValidationError, convert
 
+from cluster.config import TimeUs
 from cluster.facts import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.addresses import format_address
@@ -110,7 +111,7 @@ class SerfMember(Struct, rename="pascal"):
     """The version of the Serf protocol that the member speaks."""
 
     @property
-    def unknown_part(self) -> str:
+    def unsupported_reason(self) -> str:
         """A description of the part of the entry that isn't understood, or an empty string."""
         if self.status not in STATES or not self.name:
             return f"a member has the unknown status {self.status[:20]!r}"
@@ -139,7 +140,7 @@ class SerfCoordinate(Struct, rename="pascal"):
     coord: Coordinate | None = None
 
 
-class SerfAnswer(Struct, frozen=True):
+class SerfResponse(Struct, frozen=True):
     seq: int
     error: str = ""
     body: object = None
@@ -149,10 +150,10 @@ class SerfAnswer(Struct, frozen=True):
 _Kind = TypeVar("_Kind")
 
 
-def read(body: object, kind: type[_Kind]) -> _Kind:
+def convert_body(body: object, body_type: type[_Kind]) -> _Kind:
     """Convert a decoded body to the given type. Raises SerfProtocolError if it doesn't match."""
     try:
-        return convert(body, kind, strict=False)
+        return convert(body, body_type, strict=False)
     except ValidationError:
         raise SerfProtocolError from None
 
@@ -174,18 +175,18 @@ class SerfProtocol:
         self._streams: set[int] = set()
         self._header: SerfHeader | None = None
 
-    def expect(self, seq: int, *, has_body: bool, streams: bool = False) -> None:
+    def expect_response(self, seq: int, *, has_body: bool, is_stream: bool = False) -> None:
         """Register a request that has been sent.
 
-        `has_body` is true if the response has a body after its header. `streams` is true if further
+        `has_body` is true if the response has a body after its header. `is_stream` is true if further
         messages with bodies follow under the same sequence number.
         """
         assert len(self._pending) < WAITING_MAX
         self._pending[seq] = has_body
-        if streams:
+        if is_stream:
             self._streams.add(seq)
 
-    def feed(self, data: bytes) -> list[SerfAnswer]:
+    def feed(self, data: bytes) -> list[SerfResponse]:
         """Consume received bytes, and return the responses that are now complete. Raises
         SerfProtocolError on invalid data.
         """
@@ -196,20 +197,20 @@ class SerfProtocol:
             raise SerfProtocolError from None
         return [response for response in responses if response is not None]
 
-    def _assemble_response(self, value: object) -> SerfAnswer | None:
+    def _assemble_response(self, value: object) -> SerfResponse | None:
         header = self._header
         if header is not None:
             self._header = None
-            return SerfAnswer(header.seq, "", value)
-        header = read(value, SerfHeader)
+            return SerfResponse(header.seq, "", value)
+        header = convert_body(value, SerfHeader)
         has_body = self._pending.pop(header.seq, None)
         if has_body is None and header.seq not in self._streams:
             raise SerfProtocolError
         if header.error:
             self._streams.discard(header.seq)
-            return SerfAnswer(header.seq, header.error[:200])
+            return SerfResponse(header.seq, header.error[:200])
         if has_body is False:
-            return SerfAnswer(header.seq)
+            return SerfResponse(header.seq)
         self._header = header
         return None
 
@@ -232,7 +233,7 @@ def decode_strings(decoded: object, depth: int = 0) -> object:
     return decoded.decode("utf-8", "replace") if isinstance(decoded, bytes) else decoded
 
 
-def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
+def parse_log_fact(line: str, observer: NodeId, now: TimeUs) -> LoggedFact | None:
     """Parse a failure detection event from a Serf log line, or return None if the line has none.
 
     The event is a suspicion, a failed probe or a refutation. It is marked as inferred, because it
@@ -248,7 +249,7 @@ def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
         payload = SuspicionRefuted(0, MemberState.SUSPECT, printable_name(matched[1]))
     else:
         return None
-    return LoggedFact(at, observer, payload, "inferred")
+    return LoggedFact(now, observer, payload, "inferred")
 
 
 def build_polled_node(

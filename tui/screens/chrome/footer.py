@@ -9,10 +9,10 @@ from typing import Final
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import fit, paste_with_click_targets
 from tui.fold.fold import fact_text
-from tui.footer import FooterAction, fit_actions, footer_actions
+from tui.footer import FooterAction, fit_action_labels, footer_actions
 from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from tui.names import Action, ScreenName
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.chrome.tabs import BAR
 from tui.screens.panels.wrapping import fit_sentence
@@ -51,12 +51,14 @@ def build_footer_parts(scene: Scene, screen: ScreenName, width: int) -> list[Foo
     """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
     margin on each side.
     """
-    return _parts(footer_actions(scene, screen), width, scene.glyphs)
+    return _fit_shortcut_labels(footer_actions(scene, screen), width, scene.glyphs)
 
 
-def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> list[FooterPart]:
+def _fit_shortcut_labels(
+    actions: Sequence[FooterAction], width: int, glyphs: GlyphSet
+) -> list[FooterPart]:
     parts: list[FooterPart] = []
-    for action, label in fit_actions(
+    for action, label in fit_action_labels(
         actions, width - 2, _GAP, lambda cap: _replace_arrow_glyphs(cap, glyphs)
     ):
         parts.append((" " * (_GAP if parts else 1), "", None))
@@ -87,23 +89,27 @@ def _footer_message(frame: Frame, scene: Scene) -> str:
         return convert_for_glyph_set(scene.notice, scene.glyphs)
     if line.fact is not None:
         # The timeline's clock never runs backward between steps, but the nodes' clocks can.
-        time = clock(scene, scene.now, 3 if frame.width < 100 else 6)
+        time = format_clock(scene, scene.now, 3 if frame.width < 100 else 6)
         text = f"{time}  {log_source_label(line.fact.node)}  {fact_text(line.fact)}"
         return fit(text, frame.width - _ESSENTIAL_WIDTH)
     return line.label if frame.height < TIMELINE_MIN_HEIGHT else ""
 
 
 def paint_footer(
-    frame: Frame, scene: Scene, screen: ScreenName, only: tuple[Action, ...] = ()
+    frame: Frame, scene: Scene, screen: ScreenName, only_actions: tuple[Action, ...] = ()
 ) -> None:
-    """Draw the footer. If `only` is not empty, show only those actions."""
-    actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
-    row = _row(_footer_message(frame, scene), actions, frame.width, scene.glyphs)
+    """Draw the footer. If `only_actions` is not empty, show only those actions."""
+    actions = tuple(
+        a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
+    )
+    row = _render_footer_row(_footer_message(frame, scene), actions, frame.width, scene.glyphs)
     paste_with_click_targets(frame, row, 0, frame.height - 1)
 
 
 @lru_cache(maxsize=16)
-def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
+def _render_footer_row(
+    message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet
+) -> Frame:
     """Return the footer row. The message gets the space that it needs, and the keyboard shortcuts
     get the rest.
 
@@ -117,11 +123,11 @@ def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: Gl
         if len(notice) > room and width >= _NARROW:
             room -= _HELP_AND_QUIT_WIDTH
         x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
-    parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)
+    parts = _fit_shortcut_labels(actions, width - x - (_GAP if message else 0), glyphs)
     if message:
         x = width - 1 - sum(len(text) for text, _, _ in parts)
     for text, role, action in parts:
         if action is not None:
-            frame.hit(x, 0, len(text), 1, Button(action))
+            frame.add_hitbox(x, 0, len(text), 1, Button(action))
         x = frame.text(x, 0, text, role, bg=BAR, bold=role == "accent")
     return frame

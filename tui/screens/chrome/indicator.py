@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame
 from tui.glyphs import SETS, convert_for_glyph_set
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.status.state.observed import is_route_down
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
@@ -42,16 +42,20 @@ def playback_indicator(scene: Scene) -> PlaybackIndicator:
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"
-    time = clock(scene, scene.now, 1 if scene.frozen else 0) if scene.now else ""
+    time = format_clock(scene, scene.now, 1 if scene.frozen else 0) if scene.now else ""
     return PlaybackIndicator(label, role, time, scene.frozen)
 
 
-def paint_indicator(frame: Frame, y: int, shown: PlaybackIndicator, bg: str = "") -> int:
+def paint_indicator_and_get_left_x(
+    frame: Frame, y: int, indicator: PlaybackIndicator, bg: str = ""
+) -> int:
     """Draw the indicator at the right edge of a row, and return its first column."""
-    x = frame.width - 1 - shown.width
+    x = frame.width - 1 - indicator.width
     end = frame.text(
-        x, y, shown.label, shown.role, bg="frozen.bg" if shown.frozen else bg, bold=True
+        x, y, indicator.label, indicator.role, bg="frozen.bg" if indicator.frozen else bg, bold=True
     )
-    frame.hit(x, y, len(shown.label), 1, Button("live" if shown.frozen else "freeze"))
-    frame.text(end + 1, y, shown.time, "warn" if shown.frozen else "muted", bg=bg)
+    frame.add_hitbox(
+        x, y, len(indicator.label), 1, Button("live" if indicator.frozen else "freeze")
+    )
+    frame.text(end + 1, y, indicator.time, "warn" if indicator.frozen else "muted", bg=bg)
     return x

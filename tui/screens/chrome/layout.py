@@ -17,7 +17,7 @@ def body_box(width: int, height: int) -> Box:
     return Box(0, HEADER_ROWS, width, max(0, height - HEADER_ROWS - footer_rows))
 
 
-def height_for_body(rows: int) -> int:
+def screen_height_for(body_rows: int) -> int:
     """Return the height of a screen whose `body_box` has this many rows."""
-    height = rows + HEADER_ROWS + 1
+    height = body_rows + HEADER_ROWS + 1
     return height if height < TIMELINE_MIN_HEIGHT else height + 1

@@ -17,19 +17,19 @@ from tui.draw.frame import Frame
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
-from tui.screens.chrome.indicator import paint_indicator, playback_indicator
+from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
 from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.prompt import paint_input
 from tui.screens.chrome.source_labels import (
     SourceLabel,
+    data_source_labels,
     fit_labels,
     labels_width,
     paint_labels,
-    source_labels,
 )
 from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_tab_title, tabs_width
 from tui.screens.chrome.timeline import paint_recent_timeline, paint_timeline_row
-from tui.screens.chrome.verdict_bar import paint_verdict
+from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.view.format import StatusLine
 
 TOP: Final = HEADER_ROWS
@@ -37,11 +37,11 @@ FOOT: Final = 2
 """The most rows that the frame takes below the body."""
 
 
-def body(height: int) -> tuple[int, int]:
+def body_row_range(screen_height: int) -> tuple[int, int]:
     """Return the range of rows that a screen's panels can use, as the first row and the row after
     the last.
     """
-    box = body_box(0, height)
+    box = body_box(0, screen_height)
     return box.y, box.bottom
 
 
@@ -60,7 +60,7 @@ def paint_chrome(
     """
     paint_tab_row(frame, scene, screen)
     if frame.height > 1:
-        paint_verdict(frame, scene, screen, status_line, detail or extra_detail)
+        paint_health_summary(frame, scene, screen, status_line, detail or extra_detail)
     paint_timeline_and_footer(frame, scene, screen)
 
 
@@ -75,7 +75,7 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     if frame.height >= TIMELINE_MIN_HEIGHT:
         paint_tabs(frame, choose_tabs(screen, width, width, rooms))
         return
-    labels, shown = source_labels(scene, width), playback_indicator(scene)
+    labels, shown = data_source_labels(scene, width), playback_indicator(scene)
     if not scene.frozen:
         shown = shown._replace(time="")
     room = width - shown.width - 1
@@ -86,15 +86,15 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
         rows.append(choose_tabs(screen, width, tabs_width(rows[-1]) - 1, rooms))
     tabs = max(
         (row for row in rows if len(row) == len(tabs)),
-        key=lambda row: _score_fitting_labels(labels, room - tabs_width(row)),
+        key=lambda row: _label_fit_sort_key(labels, room - tabs_width(row)),
     )
     labels = fit_labels(labels, room - tabs_width(tabs) - tabs[-1].is_open)
     paint_tabs(frame, tabs)
-    x = paint_indicator(frame, 0, shown, BAR)
+    x = paint_indicator_and_get_left_x(frame, 0, shown, BAR)
     paint_labels(frame, x - labels_width(labels), 0, labels, BAR)
 
 
-def _score_fitting_labels(labels: list[SourceLabel], width: int) -> tuple[int, bool]:
+def _label_fit_sort_key(labels: list[SourceLabel], width: int) -> tuple[int, bool]:
     """Return a score for the labels that fit in `width` columns. The source counts least."""
     fitting = fit_labels(labels, width)
     return sum(1 + (label in labels[1:]) for label in fitting), fitting == labels
@@ -105,7 +105,7 @@ def paint_timeline_and_footer(frame: Frame, scene: Scene, screen: ScreenName) ->
     the input line replaces the footer.
     """
     if frame.height >= TIMELINE_MIN_HEIGHT and scene.now:
-        y, labels = frame.height - 2, source_labels(scene, frame.width)
+        y, labels = frame.height - 2, data_source_labels(scene, frame.width)
         if scene.line is not None:
             paint_timeline_row(frame, scene, scene.line, y, labels)
         else:

@@ -36,7 +36,7 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
     frame.text(cursor_x, y, under_cursor, "frozen", bg="frozen.bg", bold=True)
     hint = line.hint or _HINTS.get(line.kind, "")
     if x + text_width(line.text) + len(hint) + 6 < frame.width:
-        frame.right(frame.width - 1, y, hint, "muted", bg=_BG)
+        frame.text_right(frame.width - 1, y, hint, "muted", bg=_BG)
 
 
 def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, Frame
+from tui.draw.frame import Button, Frame, NextColumn
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.status.state.masters import architecture_of
@@ -26,7 +26,7 @@ class SourceLabel(NamedTuple):
     """Alternatives to `text`, longest first."""
 
 
-def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
+def data_source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     """Return the labels that describe the data source and the active filter. A long address or
     filter is shortened to suit the screen's width.
     """
@@ -86,10 +86,12 @@ def labels_width(labels: Sequence[SourceLabel]) -> int:
     return sum(text_width(label.text) + GAP for label in labels)
 
 
-def paint_labels(frame: Frame, x: int, y: int, labels: Sequence[SourceLabel], bg: str = "") -> int:
+def paint_labels(
+    frame: Frame, x: int, y: int, labels: Sequence[SourceLabel], bg: str = ""
+) -> NextColumn:
     """Draw the labels, and return the column after the last gap."""
     for text, role, is_filter, *_ in labels:
         if is_filter:
-            frame.hit(x, y, len(text), 1, Button("filter"))
+            frame.add_hitbox(x, y, len(text), 1, Button("filter"))
         x = frame.text(x, y, text, role, bg="frozen.bg" if is_filter else bg) + GAP
     return x

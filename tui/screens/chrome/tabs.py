@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import paste_with_click_targets
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 from tui.view.model import ClusterView
 
 BAR: Final = "bar.bg"
@@ -43,7 +43,7 @@ def tabs_width(tabs: tuple[Tab, ...]) -> int:
 
 def rooms_tab_title(view: ClusterView) -> str:
     """Return the title of tab 8. An external system has no rooms, so the tab shows other data."""
-    if reports(view, "rooms"):
+    if reports_metric(view, "rooms"):
         return SCREEN_TITLES["rooms"]
     return "Processes" if view.observed.processes else "Nodes"
 
@@ -54,19 +54,21 @@ def screen_titles(view: ClusterView) -> dict[ScreenName, str]:
 
 
 @lru_cache(maxsize=64)
-def choose_tabs(screen: ScreenName, width: int, free_columns: int, rooms: str) -> tuple[Tab, ...]:
-    """Return the most complete row of tabs that fits in `free_columns` columns. `width` is the width of the
-    whole terminal, and `rooms` is the title of tab 8.
+def choose_tabs(
+    open_screen: ScreenName, screen_width: int, free_columns: int, rooms_title: str
+) -> tuple[Tab, ...]:
+    """Return the most complete row of tabs that fits in `free_columns` columns. `screen_width` is the width of the
+    whole terminal, and `rooms_title` is the title of tab 8.
     """
-    titles: dict[ScreenName, str] = {**SCREEN_TITLES, "rooms": rooms}
-    named = tuple(Tab(TAB_DIGITS[name], titles[name], name, name == screen) for name in _TABS)
+    titles: dict[ScreenName, str] = {**SCREEN_TITLES, "rooms": rooms_title}
+    named = tuple(Tab(TAB_DIGITS[name], titles[name], name, name == open_screen) for name in _TABS)
     rows: list[tuple[Tab, ...]] = []
-    if width >= ALL_TABS_WIDTH and screen in TAB_DIGITS:
+    if screen_width >= ALL_TABS_WIDTH and open_screen in TAB_DIGITS:
         rows += [(Tab("", "masterless", "home", is_open=False), *named), named]
-    elif width >= ALL_TABS_WIDTH:
-        rows.append((Tab("", SCREEN_TITLES[screen], screen, is_open=True), *named))
+    elif screen_width >= ALL_TABS_WIDTH:
+        rows.append((Tab("", SCREEN_TITLES[open_screen], open_screen, is_open=True), *named))
     for count in range(_NAMED_MAX, -1, -1):
-        shared = _overflow_tab(screen, titles[screen], _TABS[count:])
+        shared = _overflow_tab(open_screen, titles[open_screen], _TABS[count:])
         rows.append((*named[:count], shared))
         if not shared.is_open:
             rows.append((*named[:count], shared._replace(title="…")))
@@ -104,6 +106,6 @@ def _render_tab_row(tabs: tuple[Tab, ...], width: int) -> Frame:
         else:
             frame.text(x + 1, 0, tab.title, "title", bg=BAR, bold=True)
         if tab.opens in TAB_DIGITS:
-            frame.hit(x, 0, tab.width, 1, Button(tab.opens))
+            frame.add_hitbox(x, 0, tab.width, 1, Button(tab.opens))
         x += tab.width
     return frame

@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from tui.draw.frame import Frame, TimeRange
-from tui.glyphs import SETS, mark_symbol_and_colour
+from tui.glyphs import SETS, event_symbol_and_colour
 from tui.recording.rec_format import RecordedMark, TimelineStatus
-from tui.scene import Scene, clock
-from tui.screens.chrome.indicator import paint_indicator, playback_indicator
+from tui.scene import Scene, format_clock
+from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
 from tui.screens.chrome.source_labels import SourceLabel, paint_labels
 from tui.view.format import format_running_time
 from tui.view.text_width import text_width
@@ -51,34 +51,39 @@ def paint_timeline_row(
     frame: Frame, scene: Scene, status: TimelineStatus, y: int, labels: Sequence[SourceLabel] = ()
 ) -> None:
     """Draw the source's labels, the timeline and the indicator on row `y`."""
-    right = paint_indicator(frame, y, playback_indicator(scene)) - 2
+    right = paint_indicator_and_get_left_x(frame, y, playback_indicator(scene)) - 2
     if not status.following and frame.width >= 60:
         behind = f"{format_running_time(status.end - scene.now)} {'ago' if status.live else 'left'}"
-        frame.right(right + 1, y, behind, "warn")
+        frame.text_right(right + 1, y, behind, "warn")
         right -= max(len(behind), 10) + 1  # A constant width keeps the line still during playback.
     left = paint_labels(frame, 1, y, labels)
-    start = clock(scene, status.begin, 0)
+    start = format_clock(scene, status.begin, 0)
     span = right - left - len(start) - 1
     if span < SPAN_MIN:
         return
     left = frame.text(left, y, start, "faint") + 1
     frame.text(left, y, SETS[scene.glyphs].line * span, "border")
-    frame.hit(left, y, span, 1, TimeRange(status.begin, status.end))
-    position = None if status.following else _column(status, span, scene.now)
-    _paint_marks(frame, scene, status, range(left, left + span), y, position)
+    frame.add_hitbox(left, y, span, 1, TimeRange(status.begin, status.end))
+    position = None if status.following else _column_at_time(status, span, scene.now)
+    _paint_event_markers(frame, scene, status, range(left, left + span), y, position)
     if position is not None:
         frame.text(
             left + position, y, SETS[scene.glyphs].alive, "frozen", bg="frozen.bg", bold=True
         )
 
 
-def _column(status: TimelineStatus, width: int, time_us: int) -> int:
+def _column_at_time(status: TimelineStatus, width: int, time_us: int) -> int:
     within = min(max(time_us, status.begin), status.end)
     return (width - 1) * (within - status.begin) // max(1, status.end - status.begin)
 
 
-def _paint_marks(
-    frame: Frame, scene: Scene, status: TimelineStatus, columns: range, y: int, position: int | None
+def _paint_event_markers(
+    frame: Frame,
+    scene: Scene,
+    status: TimelineStatus,
+    columns: range,
+    y: int,
+    playhead_column: int | None,
 ) -> None:
     span = len(columns)
 
@@ -86,23 +91,25 @@ def _paint_marks(
         return mark.label == status.label, mark_priority(mark.kind), mark.t
 
     visible = (mark for mark in status.marks if status.begin <= mark.t <= status.end)
-    by_column = {_column(status, span, mark.t): mark for mark in sorted(visible, key=priority)}
+    by_column = {
+        _column_at_time(status, span, mark.t): mark for mark in sorted(visible, key=priority)
+    }
     taken: set[int] = set()
     for column, mark in sorted(by_column.items(), key=lambda item: priority(item[1]), reverse=True):
         if column in taken:
             continue
-        glyph, role = mark_symbol_and_colour(SETS[scene.glyphs], mark.kind)
+        glyph, role = event_symbol_and_colour(SETS[scene.glyphs], mark.kind)
         frame.text(columns[column], y, glyph, role, bold=True)
-        frame.hit(columns[column], y, 1, 1, TimeRange(mark.t, mark.t))
+        frame.add_hitbox(columns[column], y, 1, 1, TimeRange(mark.t, mark.t))
         taken.add(column)
         label = f" {mark.label} "
         if text_width(label) > _LABEL_MAX and mark.label != status.label:
             continue
         for start in (column + 1, column - text_width(label)):
             cells = range(start, start + text_width(label))
-            is_free = taken.isdisjoint(cells) and position not in cells
+            is_free = taken.isdisjoint(cells) and playhead_column not in cells
             if is_free and start >= 0 and cells.stop <= span:
                 frame.text(columns[start], y, label, role, bold=True)
-                frame.hit(columns[start], y, text_width(label), 1, TimeRange(mark.t, mark.t))
+                frame.add_hitbox(columns[start], y, text_width(label), 1, TimeRange(mark.t, mark.t))
                 taken.update(cells)
                 break

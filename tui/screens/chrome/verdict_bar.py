@@ -22,7 +22,9 @@ _WORD_MIN_WIDTH: Final = 60
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
 
 
-def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, ColourRole, ColourRole]:
+def _symbol_with_badge_and_bar_colours(
+    state: ClusterState, glyphs: Glyphs
+) -> tuple[str, ColourRole, ColourRole]:
     """Return how the status bar shows a cluster state such as HEALTHY. The result is a symbol, the
     colour role of the badge and the colour role of the bar.
     """
@@ -39,26 +41,26 @@ def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, ColourRole, 
             return glyphs.dead, "bad", "bad.bg"
 
 
-def paint_verdict(
+def paint_health_summary(
     frame: Frame, scene: Scene, screen: ScreenName, line: StatusLine | None, detail: str
 ) -> None:
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
     state = cluster_state(scene.view, scene.now)
-    symbol, role, bar = _state_style(state, SETS[scene.glyphs])
+    symbol, role, bar = _symbol_with_badge_and_bar_colours(state, SETS[scene.glyphs])
     frame.text(0, ROW, " " * frame.width, bg=bar)
     label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
     x = paint_badge(frame, 0, ROW, label, role) + 1
     room = max(1, frame.width - x - 1)
     # The charts of the Metrics tab measure the rates over other intervals than the verdict does.
-    line = line or brief_verdict(scene.view, scene.now, room, rates=screen != "plots")
+    line = line or brief_verdict(scene.view, scene.now, room, show_rates=screen != "plots")
     text = line.text_for_width(room)
     first = _FIRST_SENTENCE.match(text)
     bold = first.end() if first else len(text)
     end = frame.text(x, ROW, text[:bold], "title", bg=bar, bold=True)
     end = frame.text(end, ROW, text[bold:], bg=bar)
     for start, stop, jump in status_line_links(line, room, scene.view, screen):
-        frame.hit(x + text_width(text[:start]), ROW, text_width(text[start:stop]), 1, jump)
+        frame.add_hitbox(x + text_width(text[:start]), ROW, text_width(text[start:stop]), 1, jump)
     if detail and end + text_width(detail) + 4 <= frame.width:
-        frame.right(frame.width - 1, ROW, detail, "muted", bg=bar)
+        frame.text_right(frame.width - 1, ROW, detail, "muted", bg=bar)

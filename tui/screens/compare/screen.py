@@ -19,11 +19,11 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     format_duration,
-    percent,
+    format_percent,
 )
 from tui.draw.axis import TimeAxis
-from tui.draw.frame import Frame, StyledSpan, StyledText
-from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.frame import Frame, NextColumn, StyledSpan, StyledText
+from tui.draw.panel import Box, TextVariants, first_fitting, fit, paint_badge, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
@@ -79,12 +79,12 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     if has_sidebar:
         sidebar, body = body.split_left(_SIDEBAR_WIDTH)
         schedules, below = sidebar.split_top(3 * len(SCHEDULES) + 1)
-        _paint_schedule_list(frame, scene, schedules)
+        _paint_fault_schedule_list(frame, scene, schedules)
         paint_below = _paint_metric_definitions if comparison is None else _paint_architectures
         paint_below(frame, scene, below)
     elif body.height >= 13:
         schedules, body = body.split_top(4)
-        _paint_schedule_row(frame, scene, schedules)
+        _paint_fault_schedule_selector(frame, scene, schedules)
     if comparison is None:
         if not has_sidebar and body.height >= 25:
             body, measures = body.split_bottom(len(HEAD) + 2)
@@ -108,13 +108,15 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     state = CompareState(chosen=comparison.schedule, found={comparison.schedule: comparison})
     scene = replace(scene, compare=state, exported=True)
     about = wrap(comparison.about, width - 4)
-    mark_rows = len(_mark_rows(scene, comparison, width - 4))
+    mark_rows = len(_fault_event_lines(scene, comparison, width - 4))
     row_height = _result_entry_height(comparison, width)
     names = [row.architecture for row in comparison.rows]
     heights = len(about) + 2, 4 + mark_rows + 2 * len(names), 3 + row_height * len(names)
     frame = Frame(width, sum(heights))
     header, rest = Box(0, 0, width, frame.height).split_top(heights[0])
-    inner = paint_panel(frame, header, comparison.schedule, status=_run_descriptions(comparison))
+    inner = paint_panel(
+        frame, header, comparison.schedule, status=_describe_run_settings(comparison)
+    )
     frame.write_lines(inner.x, inner.y, about)
     strips, results = rest.split_top(heights[1])
     _paint_availability(frame, scene, strips, comparison, names)
@@ -125,14 +127,14 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
 # --- schedules and descriptions --------------------------------------------------------------------
 
 
-def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) -> int:
+def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) -> NextColumn:
     """Draw the name of a fault schedule. A check mark is added once all architectures have results
     for that schedule.
     """
     glyphs, state = SETS[scene.glyphs], scene.compare
     selected = name == state.chosen
     done = any(each == name and len(c.rows) == _COUNT for each, c in state.found.items())
-    frame.hit(x, y, len(name) + 2, 1, name)
+    frame.add_hitbox(x, y, len(name) + 2, 1, name)
     x = frame.text(x, y, glyphs.here if selected else " ", "selection", bold=True)
     if selected:
         x = frame.text(x, y, name, "badge", bg="selection", bold=True)
@@ -141,10 +143,10 @@ def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) 
     return frame.text(x, y, glyphs.yes if done else " ", "good")
 
 
-def _paint_schedule_row(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_fault_schedule_selector(frame: Frame, scene: Scene, box: Box) -> None:
     chosen = scene.compare.chosen
     comparison = scene.compare.found.get(chosen)
-    status = _run_descriptions(comparison) if comparison else ()
+    status = _describe_run_settings(comparison) if comparison else ()
     inner = paint_panel(frame, box, "Fault schedule", status=status)
     spare = inner.width + 2 - sum(len(name) + 2 for name in SCHEDULES)
     x = inner.x - 1
@@ -155,30 +157,32 @@ def _paint_schedule_row(frame: Frame, scene: Scene, box: Box) -> None:
     frame.text(inner.x, inner.y + 1, first_fitting(variants, inner.width), "muted")
 
 
-def _paint_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_fault_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
     inner = paint_panel(frame, box, "Fault schedule")
     for index, name in enumerate(SCHEDULES):
         y = inner.y + 3 * index
         _paint_schedule_name(frame, scene, inner.x - 1, y, name)
         frame.text(inner.x, y + 1, ABOUT[name], "muted")
-        frame.hit(inner.x, y, inner.width, 2, name)
+        frame.add_hitbox(inner.x, y, inner.width, 2, name)
 
 
-def _run_descriptions(comparison: Comparison) -> tuple[str, ...]:
+def _describe_run_settings(comparison: Comparison) -> TextVariants:
     """Return descriptions of how a comparison was run, from longest to shortest."""
     kind = "real processes" if comparison.real else "simulated"
     seed = f"seed {comparison.seed}"
     return f"{seed}, {comparison.rate_per_s:.0f} operations/s each, {kind}", f"{seed}, {kind}"
 
 
-def _wrapped_definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
+def _wrapped_definition(term: str, scene: Scene, width: int, max_rows: int) -> list[str]:
     """Return a term's glossary definition as wrapped lines. If the definition needs more than
-    `rows` rows, only its first sentence is returned.
+    `max_rows` rows, only its first sentence is returned.
     """
     entries = [word.explanation for word in find_glossary_terms(term, "compare")]
     lines = wrap("".join(definition_text(entry, scene) for entry in entries), max(1, width))
-    if len(lines) > rows:
-        return wrap(entries[0].definition, max(2, width), max_lines=max(1, rows), placeholder="…")
+    if len(lines) > max_rows:
+        return wrap(
+            entries[0].definition, max(2, width), max_lines=max(1, max_rows), placeholder="…"
+        )
     return lines
 
 
@@ -211,7 +215,7 @@ def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, show_hint: boo
 
 def _paint_node_roles(
     frame: Frame, scene: Scene, x: int, y: int, name: ArchitectureName, *, tall: bool
-) -> int:
+) -> NextColumn:
     """Draw an architecture's nodes with the master marked, and return the column after them."""
     glyphs, nodes = SETS[scene.glyphs], 5
     step = 11 if tall else 4
@@ -244,10 +248,12 @@ def _paint_availability(
     frame: Frame, scene: Scene, box: Box, comparison: Comparison, names: Sequence[ArchitectureName]
 ) -> None:
     glyphs, state = SETS[scene.glyphs], scene.compare
-    status, role = _run_descriptions(comparison) if box.x else (), "muted"
+    status, role = _describe_run_settings(comparison) if box.x else (), "muted"
     if state.playing == comparison.schedule:
-        bar = glyphs.bar * 2 * state.rows_done + glyphs.ghost * 2 * (_COUNT - state.rows_done)
-        status, role = (f"{bar} {state.rows_done} of {_COUNT} done",), "warn"
+        bar = glyphs.bar * 2 * state.finished_row_count + glyphs.ghost * 2 * (
+            _COUNT - state.finished_row_count
+        )
+        status, role = (f"{bar} {state.finished_row_count} of {_COUNT} done",), "warn"
     elif state.error:
         status, role = (fit(state.error, max(1, box.width - 24)),), "bad"
     legend: list[StyledText] = [
@@ -262,9 +268,11 @@ def _paint_availability(
     )  # fmt: skip
     _, plot = inner.split_left(NAME)
     axis = TimeAxis(plot.x, plot.width, 0, comparison.lasting_us)
-    captions = _mark_rows(scene, comparison, inner.width)[: max(0, inner.height - len(names) - 2)]
+    captions = _fault_event_lines(scene, comparison, inner.width)[
+        : max(0, inner.height - len(names) - 2)
+    ]
     step = max(1, (inner.height - 2 - len(captions)) // max(1, len(names)))
-    _paint_marks(frame, scene, axis, inner.y, comparison, labelled=not captions)
+    _paint_fault_markers(frame, scene, axis, inner.y, comparison, labelled=not captions)
     results = {row.architecture: row for row in comparison.rows}
     y = inner.y + 1
     for index, name in enumerate(names[: max(0, inner.height - 1)]):
@@ -282,26 +290,26 @@ def _paint_availability(
     if y < inner.bottom:
         _paint_time_axis(frame, scene, axis, y)
     for row, caption in enumerate(captions, inner.bottom - len(captions)):
-        frame.runs(inner.x, row, caption)
+        frame.write_spans(inner.x, row, caption)
 
 
-def _mark_symbol_and_colour(scene: Scene, *, is_failure: bool) -> StyledSpan:
+def _fault_event_symbol(scene: Scene, *, is_failure: bool) -> StyledSpan:
     down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
     return (down, "bad") if is_failure else (up, "good")
 
 
-def _paint_marks(
+def _paint_fault_markers(
     frame: Frame, scene: Scene, axis: TimeAxis, y: int, comparison: Comparison, *, labelled: bool
 ) -> None:
     starts = [axis.x + axis.column(mark.at_us) for mark in comparison.marks]
     ends = [*starts, axis.x + axis.width + 1][1:]
     for mark, x, end in zip(comparison.marks, starts, ends, strict=True):
-        frame.text(x, y, *_mark_symbol_and_colour(scene, is_failure=mark.harm), bold=True)
+        frame.text(x, y, *_fault_event_symbol(scene, is_failure=mark.harm), bold=True)
         if labelled:
             frame.text(x + 2, y, first_fitting((mark.text,), end - x - 3), "muted")
 
 
-def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledText]:
+def _fault_event_lines(scene: Scene, comparison: Comparison, width: int) -> list[StyledText]:
     """Return lines of text that list the timed events of a fault schedule. Each line contains as
     many events as fit.
     """
@@ -314,7 +322,7 @@ def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledT
             used = -3
         else:
             rows[-1].append(("   ", ""))
-        rows[-1] += [_mark_symbol_and_colour(scene, is_failure=mark.harm), (text, "")]
+        rows[-1] += [_fault_event_symbol(scene, is_failure=mark.harm), (text, "")]
         used += 4 + len(text)
     return rows
 
@@ -323,7 +331,7 @@ def _paint_availability_row(
     frame: Frame, scene: Scene, box: Box, result: ArchitectureResult, comparison: Comparison
 ) -> None:
     tried, succeeded = [0] * box.width, [0] * box.width
-    for bucket in result.strip if box.width else ():
+    for bucket in result.outcome_timeline if box.width else ():
         start = min(box.width - 1, bucket.began * box.width // comparison.lasting_us)
         end = (bucket.began + comparison.bucket_us) * box.width // comparison.lasting_us
         for column in range(start, min(box.width, max(start + 1, end))):
@@ -360,12 +368,12 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
     lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
     both = measures.dual_master_us
     return [
-        ("–" if share is None else percent(share), "" if share and share > 0.99 else "warn"),
+        ("–" if share is None else format_percent(share), "" if share and share > 0.99 else "warn"),
         (format_duration(measures.longest_outage.duration_us), ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
         (format_duration(both) if row.reigns else "–", "bad" if both else ""),
-        (percent(row.moved_share), "warn" if row.moved_share > 0.5 else ""),
+        (format_percent(row.moved_fraction), "warn" if row.moved_fraction > 0.5 else ""),
     ]
 
 
@@ -405,14 +413,14 @@ def _paint_results(
         x += width + padding
         if x <= inner.right:
             edges[heading] = x
-            frame.right(x, inner.y, heading, "muted")
+            frame.text_right(x, inner.y, heading, "muted")
     beside = inner.right - x - 3 >= _VERDICT_MIN_WIDTH
     verdict_x, skipped = (x + 3, 0) if beside else (inner.x + NAME, 1)
     for index, result in enumerate(comparison.rows):
         y = inner.y + 1 + index * row_height
         frame.text(inner.x, y, result.architecture, "title", bold=True)
         for edge, (text, role) in zip(edges.values(), result_cells(result), strict=False):
-            frame.right(edge, y, text, role, bold=role == "bad")
+            frame.text_right(edge, y, text, role, bold=role == "bad")
         if row_height > skipped:
             width = max(2, inner.right - verdict_x)
             lines = wrap(result.verdict, width, max_lines=row_height - skipped, placeholder="…")

@@ -15,11 +15,15 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.event_list import merged_event_rows, paint_rows, user_injects_faults
-from tui.screens.panels.parts import filtered_lines, hidden
+from tui.screens.panels.event_list import (
+    can_user_inject_faults,
+    merged_event_rows,
+    paint_event_rows,
+)
+from tui.screens.panels.parts import filtered_lines, hidden_rows_text
 from tui.screens.panels.stages import recent_incident
 from tui.status.state.system import engine_info
-from tui.status.text.event_rows import EventRow, line_sentence, most_informative_rows
+from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.view.format import NAME, counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
@@ -41,7 +45,7 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
     shown = _HIGHLIGHTS.get(rows, (count, origin), select_highlights)
     status = [f"since the {_FAULT_NOUNS.get(incident.fault, 'failure')}"] if incident else []
     inner = paint_panel(frame, box, "Events", tab="events", status=status)
-    paint_rows(frame, scene, inner, shown, origin=origin)
+    paint_event_rows(frame, scene, inner, shown, origin_us=origin)
     if not shown:
         _paint_empty_message(frame, scene, inner)
 
@@ -62,12 +66,14 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the rows of the log, newest last, scrolled back by `scene.scroll`."""
     known = [line for line in scene.view.events if line.at <= scene.now]
-    by_user = user_injects_faults(scene)
+    by_user = can_user_inject_faults(scene)
     is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
     if is_unmerged:
         lines = filtered_lines(scene, known)
-        rows = [EventRow((line,), (line_sentence(line, by_user=by_user),)) for line in lines]
-        note = hidden(len(lines), len(known))
+        rows = [
+            EventRow((line,), (format_log_line(line, faults_by_user=by_user),)) for line in lines
+        ]
+        note = hidden_rows_text(len(lines), len(known))
     else:
         rows = merged_event_rows(scene)
         note = "/ searches the single reports" * scene.takes_keys
@@ -96,7 +102,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     )
     incident = recent_incident(scene)
     origin = incident.began if incident is not None and box.width >= 100 else 0
-    paint_rows(frame, scene, inner, shown, origin=origin, precise=box.width >= 70)
+    paint_event_rows(frame, scene, inner, shown, origin_us=origin, show_ms=box.width >= 70)
     for y, row in enumerate(shown, start=inner.y):
         if scene.selected and any(_involves_node(line, scene.selected) for line in row.lines):
             frame.text(inner.x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)

@@ -27,7 +27,7 @@ from tui.screens.glossary import (
     ring,
 )
 from tui.screens.glossary.entry import E, Explanation
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 
 CLOCK: Final = E((), "The time of the event, by the clock of the node that reported it.")
 
@@ -98,11 +98,11 @@ def find_glossary_terms(line: str, screen: ScreenName) -> list[GlossaryMatch]:
     ]
 
 
-def describe_current_value(word: str, scene: Scene) -> str:
+def describe_current_value(term: str, scene: Scene) -> str:
     """Return a sentence that gives the cluster's current values for a general glossary term. Return
     an empty string if the term has no such values.
     """
-    entry = next((each for each in general.ENTRIES if word in each.words), None)
-    if entry is None or (entry.figure is not None and not reports(scene.view, entry.figure)):
+    entry = next((each for each in general.ENTRIES if term in each.words), None)
+    if entry is None or (entry.figure is not None and not reports_metric(scene.view, entry.figure)):
         return ""
     return entry.current_values(scene)

@@ -13,7 +13,7 @@ from tui.status.state.coverage import common_ring
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 
-Words = Callable[[Scene], str]
+SceneDescriber = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""
 
 
@@ -24,7 +24,7 @@ class Explanation(Struct, frozen=True):
     """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
     the start of a text, because it means something else within a sentence."""
     definition: str
-    current_values: Words = lambda _scene: ""
+    current_values: SceneDescriber = lambda _scene: ""
     """Returns the sentence with the current values."""
     screens: tuple[ScreenName, ...] = ()
     """The screens on which the entry applies. Empty for all."""
@@ -38,7 +38,7 @@ class Explanation(Struct, frozen=True):
     """A sentence that follows `definition`, and that a small panel omits."""
 
 
-def definition_with_values(entry: Explanation, scene: Scene) -> str:
+def definition_with_live_values(entry: Explanation, scene: Scene) -> str:
     """Return the meaning of an entry, followed by a line with its current values."""
     if entry.figure is not None and (missing := unavailable_reason(scene.view, entry.figure)):
         return missing

@@ -7,9 +7,9 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from tui.scene import Scene
-from tui.screens.glossary.entry import Words
-from tui.status.details.node_detail import NOW_US, metric_trend, node_sentence
-from tui.status.state.agreement import agreement, is_live
+from tui.screens.glossary.entry import SceneDescriber
+from tui.status.details.node_detail import NOW_US, metric_trend, summarize_node
+from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.coverage import (
     StateName,
     common_ring,
@@ -18,9 +18,9 @@ from tui.status.state.coverage import (
     replicas_per_member,
 )
 from tui.status.state.masters import architecture_of, leaders
-from tui.view.format import counted, duration, joined, latency, listed
+from tui.view.format import counted, duration, join_spaced, joined, latency
 from tui.view.model import NodeView, Sample
-from tui.view.series import operations_per_second, slowest_us
+from tui.view.series import operations_per_second, worst_p99_us
 
 MOST: Final = 3
 """The most examples that a sentence lists."""
@@ -38,7 +38,7 @@ def live_nodes(scene: Scene) -> list[NodeView]:
     return [node for node in scene.view.nodes.values() if is_live(node, scene.now)]
 
 
-def make_state_describer(*state_names: StateName) -> Words:
+def make_state_describer(*state_names: StateName) -> SceneDescriber:
     """Return a function that names the nodes in one of these states."""
 
     def describe_matching_nodes(scene: Scene) -> str:
@@ -74,7 +74,7 @@ def describe_selected_node(scene: Scene) -> str:
 
 def describe_node_state(scene: Scene, name: NodeId) -> str:
     """Describe a node's state in one sentence."""
-    return node_sentence(scene.view, name, scene.now).text if name in scene.view.nodes else ""
+    return summarize_node(scene.view, name, scene.now).text if name in scene.view.nodes else ""
 
 
 def describe_hints(scene: Scene) -> str:
@@ -98,7 +98,7 @@ def describe_partitions(scene: Scene) -> str:
 
 def describe_replicas(scene: Scene) -> str:
     counts = partitions_by_replica_count(
-        scene.view.nodes, agreement(scene.view, scene.now), scene.now
+        scene.view.nodes, member_agreement(scene.view, scene.now), scene.now
     )
     if not counts:
         return ""
@@ -125,7 +125,7 @@ def describe_key_count(scene: Scene) -> str:
     return f"{live[0].name} stores {live[0].keys:,} of them." if live else ""
 
 
-def describe_last_heard(scene: Scene) -> str:
+def describe_longest_silence(scene: Scene) -> str:
     last = {
         name: max((node.heard.get(name, 0) for node in live_nodes(scene)), default=0)
         for name in scene.view.nodes
@@ -138,14 +138,14 @@ def describe_last_heard(scene: Scene) -> str:
 
 
 def describe_view_agreement(scene: Scene) -> str:
-    membership = agreement(scene.view, scene.now)
+    membership = member_agreement(scene.view, scene.now)
     if membership.network_groups:
-        return f"The cluster is split: {' | '.join(listed(list(s), 4) for s in membership.network_groups)}."
+        return f"The cluster is split: {' | '.join(join_spaced(list(s), 4) for s in membership.network_groups)}."
     if len(membership.observers) < 2:
         return ""
-    if membership.all:
+    if membership.all_agree:
         return f"Now all {len(membership.observers)} views are the same."
-    return f"Now {membership.agreeing} of {len(membership.observers)} views are the same."
+    return f"Now {membership.agreeing_count} of {len(membership.observers)} views are the same."
 
 
 def describe_incarnations(scene: Scene) -> str:
@@ -167,27 +167,33 @@ def describe_masters(scene: Scene) -> str:
     return f"Now {joined(found)} {verb}." if found else "No node is master now."
 
 
-def _latest(value: Callable[[Sample], int], metric: str) -> Words:
+def _make_peak_latency_describer(
+    latency_us_of: Callable[[Sample], int], prefix: str
+) -> SceneDescriber:
     """Return a function that describes the highest recent value of a metric and names the node that
     reported the value.
     """
 
     def describe_peak(scene: Scene) -> str:
         found = {
-            node.name: max((value(s) for s in node.samples if s.at > scene.now - NOW_US), default=0)
+            node.name: max(
+                (latency_us_of(s) for s in node.samples if s.at > scene.now - NOW_US), default=0
+            )
             for node in live_nodes(scene)
         }
         if not any(found.values()):
             return ""
         worst = max(found, key=lambda name: found[name])
-        return f"{metric} {latency(found[worst])}, at {worst}."
+        return f"{prefix} {latency(found[worst])}, at {worst}."
 
     return describe_peak
 
 
-p99_now: Final = _latest(slowest_us, "Now it is at most")
-p50_now: Final = _latest(lambda s: max(s.rates.put_p50_us, s.rates.get_p50_us), "Now it is at most")
-lag_now: Final = _latest(lambda s: s.lag_us, "Now the worst is")
+p99_now: Final = _make_peak_latency_describer(worst_p99_us, "Now it is at most")
+p50_now: Final = _make_peak_latency_describer(
+    lambda s: max(s.rates.put_p50_us, s.rates.get_p50_us), "Now it is at most"
+)
+lag_now: Final = _make_peak_latency_describer(lambda s: s.lag_us, "Now the worst is")
 
 
 def describe_acked_writes(scene: Scene) -> str:
@@ -221,7 +227,7 @@ def describe_incidents(scene: Scene) -> str:
     return f"Still open: {joined(nodes)}." if nodes else "All incidents have ended."
 
 
-def describe_fact_count(scene: Scene) -> str:
+def describe_event_count(scene: Scene) -> str:
     lost = f", {scene.view.lost:,} were missed" if scene.view.lost else ""
     return f"{scene.view.facts:,} were received{lost}."
 
@@ -232,7 +238,7 @@ def describe_suspicion_deadline(scene: Scene) -> str:
         (belief.deadline, name)
         for node in live_nodes(scene)
         for name, belief in node.beliefs.items()
-        if belief.deadline > scene.now and belief.state.word == "suspect"
+        if belief.deadline > scene.now and belief.state.label == "suspect"
     ]
     if not due:
         return make_state_describer("suspect")(scene)

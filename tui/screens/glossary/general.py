@@ -9,7 +9,7 @@ from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import (
     describe_acked_writes,
     describe_alive_nodes,
-    describe_fact_count,
+    describe_event_count,
     describe_hints,
     describe_incarnations,
     describe_incidents,
@@ -145,7 +145,7 @@ ENTRIES: Final = (
       screens=("home", "recovery")),
     E(("lab",), "The fault injector, which starts the nodes and injects faults. It is not a node."),
     E(("  we", "observer"), "An observation of the dashboard itself, and not of a node."),
-    E(("facts",), "The events that nodes report. Every screen is computed from them.", describe_fact_count),
+    E(("facts",), "The events that nodes report. Every screen is computed from them.", describe_event_count),
     E(("  happened", "what happened", "  did", "said of it"),
       "The events that the nodes reported, one per line, with the newest last."),
     E(("own scales", "own scale"), "Each chart is scaled to its own maximum, so compare shapes and not heights."),

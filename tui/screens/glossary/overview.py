@@ -8,7 +8,7 @@ from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import (
     describe_alive_nodes,
-    describe_last_heard,
+    describe_longest_silence,
     describe_view_agreement,
 )
 
@@ -27,7 +27,7 @@ ENTRIES: Final = (
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",
       describe_view_agreement),
     E(("last heard",), "The time since another node last received a message directly from this node.",
-      describe_last_heard, screens=_OVERVIEW),
+      describe_longest_silence, screens=_OVERVIEW),
     E(("acted as master", "as master"),
       "The periods in which each node acted as the master. Full red blocks mark two masters at once.",
       screens=_OVERVIEW),

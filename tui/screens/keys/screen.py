@@ -11,15 +11,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.rooms import room_of
-from tui.draw.frame import ColourRole, Frame
-from tui.draw.panel import Box, paint_panel
+from cluster.values.rooms import room_name_from_key
+from tui.draw.frame import ColourRole, Frame, NextColumn
+from tui.draw.panel import Box, RemainingBox, TextVariants, paint_panel
 from tui.glyphs import SETS
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.keys import paint_keys_screen
-from tui.screens.panels.followed import followed_key
+from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.parts import TONE_ROLE, node_name_colour
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
@@ -29,8 +29,8 @@ from tui.status.details.key_detail import (
     count_replaced_values,
     format_context,
     key_history,
+    recently_used_keys,
     replica_summary,
-    used_keys,
     value_text,
 )
 from tui.status.state.coverage import common_ring, node_state
@@ -39,7 +39,7 @@ from tui.status.state.placement import Location, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 from tui.status.text.quorums import quorum_rule
-from tui.view.format import StatusLine, counted, format_running_time, latency, listed
+from tui.view.format import StatusLine, counted, format_running_time, join_spaced, latency
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReadResult
 from tui.view.key_operation import describe_operation, truncate_label
 from tui.view.text_width import text_width
@@ -66,7 +66,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         return frame
     seen = scene.inspection
     if not seen.key:
-        seen = replace(seen, key=followed_key(scene))
+        seen = replace(seen, key=highlighted_key(scene))
     keys = seen.offered or ((seen.key,) if seen.key else ())
     body = body_box(width, height)
     if width >= LIST_MIN_WIDTH:
@@ -111,13 +111,13 @@ def _paint_key_column(
     first = max(0, keys.index(selected) - inner.height + 1) if selected in keys else 0
     detailed = inner.width >= 50
     key_width = inner.width - (25 if detailed else 2)
-    uses = used_keys(scene.view.trace, USED_MAX) if detailed else {}
+    uses = recently_used_keys(scene.view.trace, USED_MAX) if detailed else {}
     for row, key in enumerate(keys[first : first + inner.height]):
         y = inner.y + row
         _paint_key(frame, inner.x, y, key, key_width, selected=key == selected)
         if (use := uses.get(key)) is not None:
             action = "written" if use.written else "read"
-            frame.right(
+            frame.text_right(
                 inner.right, y, f"{action} {format_running_time(scene.now - use.at)} ago", "muted"
             )
 
@@ -137,17 +137,17 @@ def _paint_key_row(
         x = _paint_key(frame, x, inner.y, key, 30, selected=key == selected) + 2
 
 
-def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: bool) -> int:
+def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: bool) -> NextColumn:
     text = f"{'◆' if selected else ' '} {truncate_label(key, width)}"
     end = frame.text(x, y, text, "accent" if selected else "", bold=selected)
-    frame.hit(x, y, end - x, 1, KEY_TARGET + key)
+    frame.add_hitbox(x, y, end - x, 1, KEY_TARGET + key)
     return end
 
 
 # --- the replicas ---------------------------------------------------------------------------------
 
 
-def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspection) -> Box:
+def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspection) -> RemainingBox:
     """Paint the Replicas panel at the top of the area, and return the rest of the area."""
     key, ring = inspection.key, common_ring(scene.view.nodes, scene.now)
     location = locate_key(scene.view, ring, key) if ring is not None and key else None
@@ -155,7 +155,7 @@ def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspectio
     unreported = unavailable_reason(scene.view, "copies")
     summary = StatusLine(unreported, "muted") if unreported else replica_summary(inspection, owners)
     notes = [(line, summary.tone) for line in wrap(summary.text, max(10, area.width - 4))[:3]]
-    if (room := room_of(key.encode())) is not None:
+    if (room := room_name_from_key(key.encode())) is not None:
         notes.append((f"This key is the record of room {room}.", "muted"))
     holders = [copy.node for copy in inspection.copies if copy.held and copy.held.siblings]
     nodes = list(dict.fromkeys((*owners, *holders)))
@@ -163,18 +163,18 @@ def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspectio
     table_rows = gap + 1 + len(nodes) if nodes else 0
     box, rest = area.split_top(len(notes) + table_rows + 2)
     title = f"Replicas of {truncate_label(key, max(8, area.width - 36))}" if key else "Replicas"
-    inner = paint_panel(frame, box, title, status=_location_labels(location))
+    inner = paint_panel(frame, box, title, status=_key_location_label(location))
     for row, (text, role) in enumerate(notes):
         _paint_line(frame, inner, row, text, role)
     _, table = inner.split_top(len(notes) + gap)
     if nodes:
         copies = {copy.node: copy for copy in inspection.copies}
         rows = [(copies.get(name, KeyCopy(name, 0)), name in owners) for name in nodes]
-        _paint_table(frame, scene, table, inspection, rows)
+        _paint_replica_table(frame, scene, table, inspection, rows)
     return rest
 
 
-def _location_labels(location: Location | None) -> tuple[str, ...]:
+def _key_location_label(location: Location | None) -> TextVariants:
     if location is None:
         return ()
     if location.slot is not None:
@@ -183,13 +183,17 @@ def _location_labels(location: Location | None) -> tuple[str, ...]:
     return (f"hash 0x{location.hash:08x}, {partition}", partition)
 
 
-def _paint_table(
-    frame: Frame, scene: Scene, box: Box, inspection: Inspection, rows: list[tuple[KeyCopy, bool]]
+def _paint_replica_table(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    inspection: Inspection,
+    copies_with_is_owner: list[tuple[KeyCopy, bool]],
 ) -> None:
-    """Draw a table of each node's copy of a key. Each item of `rows` contains a node's response and
+    """Draw a table of each node's copy of a key. Each item of `copies_with_is_owner` contains a node's response and
     whether that node is a replica of the key.
     """
-    role_x = min(24, max(4, *(len(copy.node) for copy, _ in rows))) + 4
+    role_x = min(24, max(4, *(len(copy.node) for copy, _ in copies_with_is_owner))) + 4
     version_x, vector_x = role_x + 10, role_x + 22
     value_x = vector_x + (26 if box.width >= 100 else 16)
     headings = [(2, "node"), (role_x, "role")]
@@ -197,15 +201,17 @@ def _paint_table(
         headings += [(version_x, "version"), (vector_x, "version vector"), (value_x, "value")]
     for column, heading in headings:
         _paint_line(frame, box, 0, heading, "muted", column)
-    for row, (copy, is_replica) in enumerate(rows[: max(0, box.height - 1)], start=1):
+    for row, (copy, is_replica) in enumerate(
+        copies_with_is_owner[: max(0, box.height - 1)], start=1
+    ):
         if copy.node in scene.view.nodes:
             state = node_state(scene.view, copy.node, scene.now)
-            _paint_line(frame, box, row, state.glyph(scene.glyphs), state.role)
+            _paint_line(frame, box, row, state.glyph(scene.glyphs), state.theme_role)
         name = truncate_label(copy.node, role_x - 4)
         _paint_line(frame, box, row, name, node_name_colour(scene, copy.node), 2)
         if copy.node == scene.selected:
             _paint_line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
-        frame.hit(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
+        frame.add_hitbox(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
         role = ("replica", "") if is_replica else ("fallback", "warn")
         _paint_line(frame, box, row, *role, role_x)
         if not inspection.copies:
@@ -227,7 +233,7 @@ def _paint_table(
 # --- the user's operation, the history and the reads ----------------------------------------------
 
 
-def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Box:
+def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> RemainingBox:
     """Draw the result of the user's last operation, if that operation was on this key. Return the
     part of the area that is still free.
     """
@@ -236,14 +242,16 @@ def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Bo
         return area
     lines = wrap(describe_operation(operation, 200), max(10, area.width - 4))[:3]
     box, rest = area.split_top(len(lines) + 2)
-    inner = paint_panel(frame, box, "Your last operation", status=(clock(scene, operation.at, 0),))
+    inner = paint_panel(
+        frame, box, "Your last operation", status=(format_clock(scene, operation.at, 0),)
+    )
     role = "bad" if operation.missed else _OUTCOME_ROLES.get(operation.outcome, "")
     for row, line in enumerate(lines):
         _paint_line(frame, inner, row, line, role)
     return rest
 
 
-def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> Box:
+def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> RemainingBox:
     """Draw what the user's quorums guarantee, and return the part of the area that is still free."""
     if not scene.writable or (rule := quorum_rule(scene.view, scene.quorums)) is None:
         return area
@@ -286,7 +294,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
     events = events[hidden:]
     text_x = 16 + max((len(event.dot or event.node) for event in events), default=0)
     for row, event in enumerate(events):
-        _paint_line(frame, inner, row, clock(scene, event.at, 3), "faint")
+        _paint_line(frame, inner, row, format_clock(scene, event.at, 3), "faint")
         _paint_line(frame, inner, row, event.dot or event.node, "title", 14)
         _paint_line(frame, inner, row, event.text, TONE_ROLE[event.tone], text_x)
 
@@ -302,5 +310,5 @@ def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReadResult, ...]) ->
 
 def _describe_read(reading: KeyReadResult) -> str:
     if result := {200: "one value", 300: "siblings", 404: "not found"}.get(reading.status):
-        return f"{result}, from {listed(reading.replicas)} in {latency(reading.took_us)}"
+        return f"{result}, from {join_spaced(reading.replicas)} in {latency(reading.took_us)}"
     return f"HTTP {reading.status}: {reading.detail}" if reading.status else "no response"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Frame, Jump
+from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.status.state.system import engine_info
 from tui.view.format import counted, duration, latency
 from tui.view.model import Disagreement
@@ -27,7 +27,7 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     if not periods:
         frame.text(inner.x, inner.y, "No views have differed yet.", "faint")
-    shown = [_relabel_if_split(scene, period) for period in periods[-inner.height :]]
+    shown = [_relabel_if_netsplit(scene, period) for period in periods[-inner.height :]]
     lengths = [(period.ended or scene.now) - period.began for period in shown]
     times = [_duration_text(scene, us) for us in lengths]
     text_x, text_right = inner.x + 9, inner.right - max(map(len, times), default=0) - 1
@@ -37,16 +37,16 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
     bar_x = text_x + max(12, text_columns) + 1
     for y, (period, us, time) in enumerate(zip(shown, lengths, times, strict=True), inner.y):
         role = "" if period.ended else "warn"
-        frame.text(inner.x, y, clock(scene, period.began, 0), "faint")
-        frame.hit(inner.x, y, 8, 1, Jump("matrix", at=period.began))
+        frame.text(inner.x, y, format_clock(scene, period.began, 0), "faint")
+        frame.add_hitbox(inner.x, y, 8, 1, ScreenLink("matrix", at=period.began))
         frame.text(text_x, y, _disagreement_summary(period, text_right - text_x), role)
         if text_right - bar_x >= 4:
             bar = max(1, round(us / max(1, *lengths) * (text_right - bar_x)))
             frame.text(bar_x, y, SETS[scene.glyphs].bar * bar, role or "gossip")
-        frame.right(inner.right, y, time, role)
+        frame.text_right(inner.right, y, time, role)
 
 
-def _relabel_if_split(scene: Scene, period: Disagreement) -> Disagreement:
+def _relabel_if_netsplit(scene: Scene, period: Disagreement) -> Disagreement:
     """Relabel a membership disagreement as a network split if a split caused it.
 
     The original label would mislead, because each side of a split reports the other side as failed.
@@ -64,7 +64,7 @@ def _duration_text(scene: Scene, us: int) -> str:
     engine = engine_info(scene.view)
     if engine is not None and us < engine.every_us:
         return f"< {duration(engine.every_us)}"
-    return latency(us) if us < 1_000_000 else duration(us, minutes=False)
+    return latency(us) if us < 1_000_000 else duration(us, use_minutes=False)
 
 
 def _disagreement_summary(period: Disagreement, width: int) -> str:

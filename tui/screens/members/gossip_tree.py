@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import Frame, Jump, StyledText
-from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel
+from tui.draw.frame import Frame, ScreenLink, StyledText
+from tui.draw.panel import Box, TextVariants, first_fitting, paint_badge, paint_panel
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
@@ -20,10 +20,10 @@ from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
-from tui.status.state.agreement import Agreement, agreement, suspected_by_majority
+from tui.status.state.agreement import Agreement, member_agreement, suspected_by_majority
 from tui.status.state.system import engine_info, has_suspect_state, never_responded
 from tui.status.text.event_log import member_status_text
-from tui.view.format import counted, duration, latency, listed
+from tui.view.format import counted, duration, join_spaced, latency
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief
 from tui.view.text_width import text_width
@@ -48,7 +48,7 @@ class MembershipChange(Struct, frozen=True):
     unaware: tuple[NodeId, ...]
 
     @property
-    def first(self) -> Belief:
+    def earliest_report(self) -> Belief:
         return next(iter(self.holders.values()))
 
 
@@ -69,7 +69,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
     An isolated node suspects all other nodes, so its view is ignored. In a network split, a change
     can spread only within the side where it started.
     """
-    membership = agreement(scene.view, scene.now)
+    membership = member_agreement(scene.view, scene.now)
 
     def find_latest_change() -> MembershipChange | None:
         failed = {n for each in scene.view.incidents if not each.ended for n in each.subjects}
@@ -79,7 +79,11 @@ def latest_change(scene: Scene) -> MembershipChange | None:
         ]
         return max(
             filter(None, changes),
-            key=lambda n: (n.subject in failed, n.first.since, n.subject == scene.selected),
+            key=lambda n: (
+                n.subject in failed,
+                n.earliest_report.since,
+                n.subject == scene.selected,
+            ),
             default=None,
         )
 
@@ -87,24 +91,24 @@ def latest_change(scene: Scene) -> MembershipChange | None:
 
 
 def _membership_change_of(
-    scene: Scene, membership: Agreement, name: NodeId, ignored: frozenset[NodeId]
+    scene: Scene, membership: Agreement, node_id: NodeId, ignored_observers: frozenset[NodeId]
 ) -> MembershipChange | None:
-    subject, nodes = membership.subjects[name], scene.view.nodes
+    subject, nodes = membership.subjects[node_id], scene.view.nodes
     holders = [
         (observer, belief)
         for observer in membership.observers
-        if (belief := nodes[observer].beliefs.get(name)) is not None
+        if (belief := nodes[observer].beliefs.get(node_id)) is not None
         and observer not in subject.late
-        and observer not in ignored
+        and observer not in ignored_observers
     ]
-    unaware = tuple(observer for observer in subject.late if observer not in ignored)
+    unaware = tuple(observer for observer in subject.late if observer not in ignored_observers)
     # External systems don't report the age of beliefs that are older than the first poll.
     undated = engine_info(scene.view) is not None and all(b.via == "boot" for _, b in holders)
     has_spread = holders and len(holders) + len(unaware) >= 2
-    if undated or not has_spread or never_responded(scene.view, name):
+    if undated or not has_spread or never_responded(scene.view, node_id):
         return None
     holders.sort(key=lambda item: (item[1].since, item[0]))
-    return MembershipChange(name, dict(holders), unaware)
+    return MembershipChange(node_id, dict(holders), unaware)
 
 
 def _poll_interval_us(scene: Scene) -> int:
@@ -121,12 +125,13 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
         inner = paint_panel(frame, box, title)
         _paint_caption_if_fits(frame, inner, f"No membership change has {event} yet.")
         return
-    _, role = state_glyph(SETS[scene.glyphs], change.first.state)
+    _, role = state_glyph(SETS[scene.glyphs], change.earliest_report.state)
     label = node_labels(scene, 12)[change.subject]
     status = [
-        member_status_text(NodeId(name), change.first.state) for name in (change.subject, label)
+        member_status_text(NodeId(name), change.earliest_report.state)
+        for name in (change.subject, label)
     ]
-    if role == "dead" and change.subject in agreement(scene.view, scene.now).isolated:
+    if role == "dead" and change.subject in member_agreement(scene.view, scene.now).isolated:
         status = [f"{name} marked dead" for name in (change.subject, label)]  # It is still running.
     legend = _tree_legend(scene, change)
     inner = paint_panel(frame, box, title, status=status, status_role=role, legend=legend)
@@ -140,13 +145,15 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     labels = node_labels(scene, 8 if inner.width < 60 else 20)
     for branch in shown:
         line = Box(inner.x, y, inner.width, step)
-        _paint_tree_row(frame, scene, line, branch, labels[branch.name], change.first.since)
+        _paint_tree_row(
+            frame, scene, line, branch, labels[branch.name], change.earliest_report.since
+        )
         y += step
     if len(shown) < len(branches) and rows:
         frame.text(inner.x + _TIME_WIDTH + 1, y, f"… {len(branches) - len(shown)} more", "muted")
         y += 1
     if change.unaware:
-        names = listed([NodeId(labels[name]) for name in change.unaware])
+        names = join_spaced([NodeId(labels[name]) for name in change.unaware])
         variants = [
             f"not reached: {each}" for each in (names, counted(len(change.unaware), "node"))
         ]
@@ -165,14 +172,14 @@ def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool
 
 def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
     count = len(change.holders)
-    took_us = max(belief.since for belief in change.holders.values()) - change.first.since
+    took_us = max(belief.since for belief in change.holders.values()) - change.earliest_report.since
     interval_us = _poll_interval_us(scene)
     took = f"< {duration(interval_us)}" if took_us < interval_us else latency(took_us)
     total = count + len(change.unaware)
     reached = f"{count} of {total}" if change.unaware else f"{count} in {took}"
     entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
-    if (comparison := spread_comparison(scene)) is not None:
-        entries.append([("predicted ", "muted"), (latency(comparison.spread.all_us), "")])
+    if (comparison := compare_spread_with_prediction(scene)) is not None:
+        entries.append([("predicted ", "muted"), (latency(comparison.spread.time_to_all_us), "")])
     return entries
 
 
@@ -206,35 +213,35 @@ def _gossip_tree_rows(change: MembershipChange) -> list[_GossipTreeRow]:
 
 
 def _paint_tree_row(
-    frame: Frame, scene: Scene, box: Box, branch: _GossipTreeRow, label: str, start: int
+    frame: Frame, scene: Scene, box: Box, row: _GossipTreeRow, label: str, start_us: int
 ) -> None:
     """Draw one node of the gossip tree. If the box is two rows high, the upper row contains only
     the tree's connecting lines.
     """
-    delay = branch.belief.since - start
+    delay = row.belief.since - start_us
     if max(0, delay) >= _poll_interval_us(scene):
-        frame.right(box.x + _TIME_WIDTH, box.y, f"+{latency(delay)}", "muted")
+        frame.text_right(box.x + _TIME_WIDTH, box.y, f"+{latency(delay)}", "muted")
     x = box.x + _TIME_WIDTH + 1
     room = box.right - x - text_width(label) - 2
-    prefix = branch.prefix[max(0, len(branch.prefix) - room) :]
+    prefix = row.prefix[max(0, len(row.prefix) - room) :]
     if box.height > 1 and prefix:
         frame.text(x, box.y - 1, convert_for_glyph_set(f"{prefix[:-2]}│", scene.glyphs), "gossip")
     x = frame.text(x, box.y, convert_for_glyph_set(prefix, scene.glyphs), "gossip")
-    if branch.prefix:
+    if row.prefix:
         end = frame.text(x, box.y, f" {label} ", "title", bg="done.bg", bold=True)
     else:
         end = paint_badge(frame, x, box.y, label, "gossip")
-    frame.hit(x, box.y, end - x, 1, Jump("node", branch.name))
+    frame.add_hitbox(x, box.y, end - x, 1, ScreenLink("node", row.name))
     if has_suspect_state(scene.view):
-        source = first_fitting(_learned_from_labels(branch), box.right - end - 1)
+        source = first_fitting(_gossip_source_label(row), box.right - end - 1)
         frame.text(end + 1, box.y, source, "muted")
 
 
-def _learned_from_labels(branch: _GossipTreeRow) -> tuple[str, ...]:
+def _gossip_source_label(row: _GossipTreeRow) -> TextVariants:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
-    via, sender = branch.belief.via, branch.belief.learned_from
-    if sender in ("", branch.name):
-        if via == "timer" and branch.belief.state is MemberState.REMOVED:
+    via, sender = row.belief.via, row.belief.learned_from
+    if sender in ("", row.name):
+        if via == "timer" and row.belief.state is MemberState.REMOVED:
             return "removal timer expired", "timer"
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
@@ -252,18 +259,18 @@ class GossipSpreadComparison(Struct, frozen=True):
 
     @property
     def has_reached_all_nodes(self) -> bool:
-        return len(self.observed_us) == self.spread.nodes
+        return len(self.observed_us) == self.spread.node_count
 
     @property
-    def time_to_half_us(self) -> int:
+    def time_to_reach_half_us(self) -> int:
         """The time by which half of the nodes had learned of the change, or -1 if fewer than half
         have learned of it.
         """
-        half = (self.spread.nodes + 1) // 2 - 1
+        half = (self.spread.node_count + 1) // 2 - 1
         return self.observed_us[half] if half < len(self.observed_us) else -1
 
 
-def spread_comparison(scene: Scene) -> GossipSpreadComparison | None:
+def compare_spread_with_prediction(scene: Scene) -> GossipSpreadComparison | None:
     """Compare the observed spread of the latest membership change with the predicted spread.
 
     Return None if there is no change or the nodes' configuration profile is unknown.
@@ -271,10 +278,10 @@ def spread_comparison(scene: Scene) -> GossipSpreadComparison | None:
     change, config = latest_change(scene), reported_config(scene)
     if change is None or config is None:
         return None
-    start = change.first.since
+    start = change.earliest_report.since
     nodes = len(change.holders) + len(change.unaware)
     # A suspect node still receives gossip, so it is one more possible target. A dead node is not.
-    targets = nodes - 1 + (change.first.state <= MemberState.SUSPECT)
+    targets = nodes - 1 + (change.earliest_report.state <= MemberState.SUSPECT)
     spread = gossip_forecast(nodes, targets, config.membership)
     if spread is None:
         return None

@@ -11,7 +11,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.members.disagreements import paint_disagreements_panel
 from tui.screens.members.gossip_tree import latest_change, paint_gossip_tree_panel
-from tui.screens.observed.groups import paint_groups, preferred_groups_height
+from tui.screens.observed.groups import paint_membership_groups, preferred_groups_height
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, paint_matrix_panel
 from tui.status.state.system import engine_info
 
@@ -28,7 +28,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     paint_chrome(frame, scene, "matrix")
     box = body_box(width, height)
     if scene.view.observed.groups:
-        _paint_cluster_and_groups(frame, scene, box)
+        _paint_cluster_and_group_matrices(frame, scene, box)
         return frame
     if width >= _SIDE_BY_SIDE_WIDTH:
         matrix, rest = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
@@ -41,7 +41,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _paint_cluster_and_groups(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_cluster_and_group_matrices(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the cluster's membership matrix, and below it a matrix for each group of an external
     system.
     """
@@ -51,7 +51,7 @@ def _paint_cluster_and_groups(frame: Frame, scene: Scene, box: Box) -> None:
     matrix, history = top.split_left(box.width - _SIDE_WIDTH_MIN * has_history)
     paint_matrix_panel(frame, scene, matrix)
     paint_disagreements_panel(frame, scene, history)
-    paint_groups(frame, scene, groups)
+    paint_membership_groups(frame, scene, groups)
 
 
 def _paint_latest_change(frame: Frame, scene: Scene, box: Box) -> None:

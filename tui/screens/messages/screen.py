@@ -10,28 +10,28 @@ from cluster.facts import (
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, muted_legend, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
     StoryLayout,
+    inferred_gossip_lines,
+    inferred_replication_lines,
     is_message_drawable,
-    lay_out_story,
-    paint_lanes,
-    replication_lines,
-    step_symbol_style,
-    untraced_message_lines,
+    lay_out_trace,
+    paint_trace_diagram,
+    symbol_colour_priority,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.screens.panels.followed import find_stale_read
 from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
+    CausalTrace,
     ConcurrentGossip,
-    Story,
-    StoryTopic,
+    TraceFilter,
     TraceStep,
     concurrent_gossip,
 )
@@ -45,7 +45,7 @@ from tui.status.stories.story_text import (
     trace_title,
 )
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import StatusLine, counted, listed
+from tui.view.format import StatusLine, counted, join_spaced
 from tui.view.key_operation import describe_operation
 
 
@@ -59,7 +59,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         story = None
         paint_traffic_screen(frame, scene, box)
     elif story is None and scene.story_selection.only is not None:
-        _paint_no_match(frame, scene, box, scene.story_selection.only)
+        _paint_no_matching_trace(frame, scene, box, scene.story_selection.only)
     elif story is None:
         paint_traffic_panel(frame, scene, box)
     elif scene.story_selection.true_scale:
@@ -70,69 +70,69 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _trace_status_line(scene: Scene, story: Story | None) -> StatusLine | None:
+def _trace_status_line(scene: Scene, trace: CausalTrace | None) -> StatusLine | None:
     """Return a summary of the displayed trace for the status line. None means that the status line
     should show the cluster's health instead.
     """
-    if story is None or not reflects_current_state(story, scene.view):
+    if trace is None or not reflects_current_state(trace, scene.view):
         return None
     # These states can begin without a fault or a membership change, at a time that isn't recorded.
     undated_states = "NO DATA", "DATA LOSS", "SPLIT BRAIN", "UNAVAILABLE"
     if cluster_state(scene.view, scene.now) in undated_states:
         return None
-    if (read := find_stale_read(scene, story)) is not None:
+    if (read := find_stale_read(scene, trace)) is not None:
         return StatusLine(describe_operation(read), "bad")
-    return summarize_trace(story)
+    return summarize_trace(trace)
 
 
-def _paint_time_scaled_trace(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
+def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:
     traces = TraceIndex(scene.view.trace)
     summary = (
-        [] if _trace_status_line(scene, story) else [("summary", summarize_trace(story).text, "")]
+        [] if _trace_status_line(scene, trace) else [("summary", summarize_trace(trace).text, "")]
     )
     is_wide = box.width >= 100
-    step_rows = 3 if story.step(scene.story_selection.step) is not None else int(is_wide)
+    step_rows = 3 if trace.find_step(scene.story_selection.step) is not None else int(is_wide)
     text_rows = len(summary) + step_rows + (2 if is_wide else 1) + 2
     box, below = box.split_bottom(text_rows if box.height - text_rows >= 8 else 0)
     content = box.inset(1, 1)
     if content.height < 2 or content.width < 20:
         return
-    picture = lay_out_story(scene, story, (0, 0), (content.width, content.height))
-    nearby = concurrent_gossip(traces, story, scene.now) if scene.story_selection.gossip else []
+    picture = lay_out_trace(scene, trace, (0, 0), (content.width, content.height))
+    nearby = concurrent_gossip(traces, trace, scene.now) if scene.story_selection.gossip else []
     gossip = [item for item in nearby if is_message_drawable(picture, item)]
     lanes = Frame(content.width, content.height)
-    paint_lanes(lanes, scene, story, picture, gossip)
+    paint_trace_diagram(lanes, scene, trace, picture, gossip)
     paste_with_click_targets(frame, lanes, content.x, content.y)
     first, after = picture.shown
-    status = counted(len(story.steps), "step")
-    if after - first < len(story.steps):
-        status = f"steps {first + 1}-{after} of {len(story.steps)}"
+    status = counted(len(trace.steps), "step")
+    if after - first < len(trace.steps):
+        status = f"steps {first + 1}-{after} of {len(trace.steps)}"
     title = "One row per moment" if picture.is_rotated else "True time scale"
-    legend = muted_legend(*_diagram_notes(scene, story, picture))
-    paint_panel(frame, box, title, subtitle=trace_title(story), status=[status], legend=legend)
+    legend = muted_legend(*_diagram_footnotes(scene, trace, picture))
+    paint_panel(frame, box, title, subtitle=trace_title(trace), status=[status], legend=legend)
     details = paint_panel(frame, below, "Details")
-    lines = summary + _detail_lines(scene, story, traces, gossip, box.width)
+    lines = summary + _details_panel_lines(scene, trace, traces, gossip, box.width)
     for y, (heading, text, role) in zip(range(details.y, details.bottom), lines, strict=False):
         frame.text(details.x, y, heading, "muted")
         frame.text(details.x + 10, y, fit(text, details.width - 10), role)
 
 
-def _diagram_notes(scene: Scene, story: Story, layout: StoryLayout) -> list[str]:
+def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: StoryLayout) -> list[str]:
     """Return notes for the diagram that give its start time, the active filter and the nodes that
     are not shown.
     """
-    notes = [f"started at {clock(scene, story.began)}"]
+    notes = [f"started at {format_clock(scene, trace.began)}"]
     if scene.story_selection.only is not None:
         notes.append(f"only {scene.story_selection.only.display_text}")
     if layout.folded:
-        notes.append(f"no room for {listed(layout.folded)}")
-    participants = story.participants
+        notes.append(f"no room for {join_spaced(layout.folded)}")
+    participants = trace.participants
     if idle := [name for name in scene.view.nodes if name not in participants]:
-        notes.append(f"{listed(idle)} took no part")
+        notes.append(f"{join_spaced(idle)} took no part")
     return notes
 
 
-def _paint_no_match(frame: Frame, scene: Scene, box: Box, topic: StoryTopic) -> None:
+def _paint_no_matching_trace(frame: Frame, scene: Scene, box: Box, topic: TraceFilter) -> None:
     content = paint_panel(frame, box, "Sequence")
     lines = [
         f"The trace has no story about {topic.display_text}.",
@@ -146,41 +146,45 @@ def _paint_no_match(frame: Frame, scene: Scene, box: Box, topic: StoryTopic) -> 
 LabelledLine = tuple[str, str, str]
 
 
-def _detail_lines(
-    scene: Scene, story: Story, traces: TraceIndex, gossip: list[ConcurrentGossip], width: int
+def _details_panel_lines(
+    scene: Scene, trace: CausalTrace, traces: TraceIndex, gossip: list[ConcurrentGossip], width: int
 ) -> list[LabelledLine]:
     """Return the lines of the Details panel."""
-    step = story.step(scene.story_selection.step)
+    step = trace.find_step(scene.story_selection.step)
     lines: list[LabelledLine] = []
     if step is not None:
         lines.append(
-            ("selected", f"{clock(scene, step.fact.at, 3)}  {describe_step(step, story)}", "")
+            (
+                "selected",
+                f"{format_clock(scene, step.fact.at, 3)}  {describe_step(step, trace)}",
+                "",
+            )
         )
-        lines.append(("cause", describe_cause(story, step), ""))
-        lines.append(("effect", _describe_effects(story, step), ""))
+        lines.append(("cause", describe_cause(trace, step), ""))
+        lines.append(("effect", _describe_effects(trace, step), ""))
     elif width >= 100:
-        lines.append(("symbols", _symbol_legend(scene, story), "muted"))
-    drawn = message_counts_text(story)
-    rest = hidden_messages_text(traces, story, {item.sent.id for item in gossip}) or "none"
+        lines.append(("symbols", _symbol_legend(scene, trace), "muted"))
+    drawn = message_counts_text(trace)
+    rest = hidden_messages_text(traces, trace, {item.sent.id for item in gossip}) or "none"
     if scene.story_selection.gossip:
         drawn += f"   dimmed: gossip {len(gossip)}"
-    more = f"   and {counted(story.more, 'later step')}" if story.more else ""
+    more = f"   and {counted(trace.more, 'later step')}" if trace.more else ""
     if width >= 100:
         lines.append(("in view", f"{drawn or 'no messages'}{more}", ""))
         lines.append(("not drawn", f"{rest} (other messages traced in this period)", "muted"))
     else:
         more += f" and gossip {len(gossip)}" if scene.story_selection.gossip else ""
-        lines.append(("in view", f"{counted(len(story.arrows), 'message')}{more}"
+        lines.append(("in view", f"{counted(len(trace.arrows), 'message')}{more}"
                                  f"   not drawn: {rest}", "muted"))  # fmt: skip
     return lines
 
 
-def _symbol_legend(scene: Scene, story: Story) -> str:
+def _symbol_legend(scene: Scene, trace: CausalTrace) -> str:
     """Return the legend for the symbols that appear in the diagram of a trace."""
     glyphs = SETS[scene.glyphs]
-    drawn = {step_symbol_style(scene, step)[0] for step in story.steps}
-    crosses = ["lost (inferred)"] if any(arrow.lost for arrow in story.arrows) else []
-    if story.subject == "accusation" and glyphs.dead in drawn:
+    drawn = {symbol_colour_priority(scene, step)[0] for step in trace.steps}
+    crosses = ["lost (inferred)"] if any(arrow.lost for arrow in trace.arrows) else []
+    if trace.subject == "accusation" and glyphs.dead in drawn:
         crosses.append("dead")
     meanings = {
         glyphs.alive: "sent",
@@ -193,28 +197,28 @@ def _symbol_legend(scene: Scene, story: Story) -> str:
     parts = [f"{glyph} {meaning}" for glyph, meaning in meanings.items() if glyph in drawn]
     if crosses:
         parts.append(f"{glyphs.no} {', or '.join(crosses)}")
-    if untraced_message_lines(story) or replication_lines(story):
+    if inferred_gossip_lines(trace) or inferred_replication_lines(trace):
         parts.append("dotted: not traced")
     return "  ".join(parts)
 
 
-def describe_cause(story: Story, step: TraceStep) -> str:
+def describe_cause(trace: CausalTrace, step: TraceStep) -> str:
     """Describe the cause of a step, as far as it was reported."""
-    causes = [story.step(cause) for cause in step.causes]
-    descriptions = [describe_step(cause, story) for cause in causes if cause is not None]
+    causes = [trace.find_step(cause) for cause in step.causes]
+    descriptions = [describe_step(cause, trace) for cause in causes if cause is not None]
     inferred = " (inferred)" if step.inferred else ""
     if descriptions:
         return descriptions[-1] + inferred
     payload = step.fact.payload
     if isinstance(payload, MemberChanged) and payload.reporter not in (step.fact.node, ""):
         return f"reported by {payload.reporter} in a message that was not traced"
-    is_request = step.id == story.root and has_client_request(story)
+    is_request = step.id == trace.root and has_client_request(trace)
     return "a client request" if is_request else "a timer or an untraced message"
 
 
-def _describe_effects(story: Story, step: TraceStep) -> str:
-    effects = [item for item in story.steps if step.id in item.causes]
+def _describe_effects(trace: CausalTrace, step: TraceStep) -> str:
+    effects = [item for item in trace.steps if step.id in item.causes]
     if not effects:
         return "none was traced"
     more = f"   and {len(effects) - 1} more" if len(effects) > 1 else ""
-    return describe_step(effects[0], story) + more
+    return describe_step(effects[0], trace) + more

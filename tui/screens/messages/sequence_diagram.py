@@ -18,10 +18,10 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, Ink, ink_at, ink_index
-from tui.draw.panel import Box, first_fitting, paint_badge
+from tui.draw.frame import CellStyle, Frame, intern_style, style_by_id
+from tui.draw.panel import Box, OmittedCount, first_fitting, paint_badge
 from tui.scene import Scene
-from tui.status.state.agreement import sides
+from tui.status.state.agreement import split_sides
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.stories.story_selection import ROW_TARGET
@@ -40,7 +40,7 @@ _ROW_HEIGHTS: Final = ((4, 3), (3, 2), (2, 2), (2, 1))
 _NOTE_BACKGROUNDS: Final = {"good": "good.bg", "warn": "warn.bg", "bad": "bad.bg"}
 
 
-class Lane(NamedTuple):
+class Lifeline(NamedTuple):
     name: NodeId
     state: Literal["client", "up", "doubtful", "down"]
     glyph: str = ""
@@ -48,12 +48,12 @@ class Lane(NamedTuple):
     """The side of a network split. A wall is drawn where it changes."""
 
 
-def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[Lane, ...]:
+def choose_lifelines(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[Lifeline, ...]:
     """Return the lifelines that fit in `width` columns, from left to right."""
     capacity = max(1, (width - 5) // LANE_GAP_MIN + 1)
     ends = Counter(name for row in diagram.rows for name in (row.source, row.target))
     has_client = ends.pop(CLIENT, 0) > 0
-    side_of = _split_side_by_node(scene, diagram)
+    side_of = _netsplit_side_by_node(scene, diagram)
     wanted = dict.fromkeys([*(name for name, _ in ends.most_common()), *diagram.roles])
     wanted |= dict.fromkeys([CLIENT] if has_client else [])
     nodes = scene.view.nodes
@@ -62,12 +62,12 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
     for name, side in side_of.items():
         if all(side_of.get(other) != side for other in wanted):
             wanted[name] = None
-    lanes = [_node_lane(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
+    lanes = [_node_lifeline(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
     lanes.sort(key=lambda lane: (lane.name != CLIENT, lane.side, len(lane.name), lane.name))
     return tuple(lanes)
 
 
-def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
+def _netsplit_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
     """Return each node's side of a network split. The side on which the trace starts comes first.
 
     The result is empty if the trace predates the split: it ended earlier, or one of its messages
@@ -77,7 +77,7 @@ def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, 
     if all(row.fact.at < split_at for row in diagram.rows):
         return {}
     first = next((row.fact.node for row in diagram.rows), None)
-    groups = sorted(sides(scene.view, scene.now), key=lambda group: first not in group)
+    groups = sorted(split_sides(scene.view, scene.now), key=lambda group: first not in group)
     side_of = {name: side for side, group in enumerate(groups) for name in group}
     crossed = any(
         side_of[row.source] != side_of[row.target]
@@ -87,19 +87,19 @@ def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, 
     return {} if crossed else side_of
 
 
-def _node_lane(
-    scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[NodeId, int]
-) -> Lane:
+def _node_lifeline(
+    scene: Scene, diagram: SequenceDiagram, name: NodeId, netsplit_sides: dict[NodeId, int]
+) -> Lifeline:
     if name == CLIENT:
-        return Lane(name, "client")
-    side = side_of.get(name, max(side_of.values(), default=0))
+        return Lifeline(name, "client")
+    side = netsplit_sides.get(name, max(netsplit_sides.values(), default=0))
     if name in diagram.senders or name not in scene.view.nodes:
-        return Lane(name, "up", side=side)
+        return Lifeline(name, "up", side=side)
     state = node_state(scene.view, name, scene.now)
     if state.healthy:
-        return Lane(name, "up", side=side)
+        return Lifeline(name, "up", side=side)
     down = state.word in ("dead", "removed", "gone", "left")
-    return Lane(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
+    return Lifeline(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
 
 
 class DiagramStyle(NamedTuple):
@@ -116,8 +116,8 @@ class DiagramStyle(NamedTuple):
 
 
 def paint_diagram(
-    frame: Frame, box: Box, diagram: SequenceDiagram, lanes: Sequence[Lane], style: DiagramStyle
-) -> int:
+    frame: Frame, box: Box, diagram: SequenceDiagram, lanes: Sequence[Lifeline], style: DiagramStyle
+) -> OmittedCount:
     """Draw the diagram in `box`, and return the number of rows that were left out."""
     margin = TIME_COLUMNS if style.detailed else 0
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
@@ -127,13 +127,13 @@ def paint_diagram(
         return len(diagram.rows)
     has_room = style.detailed and area.height > len(indexes) + 1
     with_roles = bool(diagram.roles) and (has_room or style.stepping)
-    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_edges=style.detailed)
+    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_margins=style.detailed)
     header = area.y + (1 if with_roles else 0)
     if with_roles:
         _paint_node_roles(frame, area, diagram, columns, gap)
     _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, style)
     if style.detailed:
-        frame.right(area.x - 1, header, "ms", "muted")
+        frame.text_right(area.x - 1, header, "ms", "muted")
     placed = _visible_rows_and_heights(diagram, indexes, area.bottom - header - 1, style.focus)
     y = header + 1
     for index, height in placed:
@@ -142,11 +142,11 @@ def paint_diagram(
         if row.is_arrow and row.source != row.target:
             _paint_arrow(frame, area, row, columns, line, label_above=height > 1, dimmed=dimmed, style=style)  # fmt: skip
         else:
-            _paint_decision(frame, area, row, columns[row.source], line, dimmed=dimmed)
+            _paint_lifeline_note(frame, area, row, columns[row.source], line, dimmed=dimmed)
         if style.detailed:
             offset = row.fact.at - diagram.rows[0].fact.at
             _paint_time_offset(frame, box, line, offset, selected=index == style.selected)
-            frame.hit(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
+            frame.add_hitbox(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
         if index == style.selected:
             top = max(y, line - 1) if row.is_arrow else line
             highlight_box(frame, Box(box.x, top, box.width, line - top + 1))
@@ -158,17 +158,17 @@ def highlight_box(frame: Frame, box: Box) -> None:
     """Highlight a box as selected. Cells that already have a background colour keep it."""
     for inks in frame.inks[max(0, box.y) : box.bottom]:
         for x in range(max(0, box.x), min(box.right, frame.width)):
-            if not (ink := ink_at(inks[x])).bg:
-                inks[x] = ink_index(ink._replace(bg="selected.bg"))
+            if not (ink := style_by_id(inks[x])).bg:
+                inks[x] = intern_style(ink._replace(bg="selected.bg"))
 
 
 def _lifeline_columns_and_gap(
-    area: Box, lanes: Sequence[Lane], *, wide_edges: bool
+    area: Box, lanes: Sequence[Lifeline], *, wide_margins: bool
 ) -> tuple[dict[NodeId, int], int]:
     """Return the column of each lifeline, and the distance between two of them."""
     spaces = len(lanes) - 1
     longest = max(len(lane.name or "client") for lane in lanes)
-    edge = max(6 if wide_edges else 0, longest // 2 + 1)
+    edge = max(6 if wide_margins else 0, longest // 2 + 1)
     edge = max(2, min(edge, area.width // (2 * len(lanes)), (area.width - spaces * LANE_GAP_MIN) // 2))  # fmt: skip
     gap = min(LANE_GAP_MAX, (area.width - 2 * edge) // spaces if spaces else area.width)
     left = area.x + (area.width - spaces * gap) // 2
@@ -193,8 +193,10 @@ def _paint_node_roles(
             frame.text(_centered_label_x(area, columns[name], len(label)), area.y, label, "muted")
 
 
-def _paint_lifelines(frame: Frame, area: Box, lanes: Sequence[Lane], style: DiagramStyle) -> None:
-    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_edges=style.detailed)
+def _paint_lifelines(
+    frame: Frame, area: Box, lanes: Sequence[Lifeline], style: DiagramStyle
+) -> None:
+    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_margins=style.detailed)
     room = max(2, gap - 4)
     names = abbreviate_names([lane.name for lane in lanes if lane.name], room)
     for lane in lanes:
@@ -211,9 +213,9 @@ def _paint_lifelines(frame: Frame, area: Box, lanes: Sequence[Lane], style: Diag
             case "doubtful" | "down":
                 paint_badge(frame, left, area.y, label[1:-1], "bad" if lane.state == "down" else "warn")  # fmt: skip
         if lane.name:
-            frame.hit(left, area.y, len(label), 1, lane.name)
+            frame.add_hitbox(left, area.y, len(label), 1, lane.name)
         line = "╎" if lane.state == "down" else "│"
-        frame.vertical(x, area.y + 1, area.height - 1, line, ink_index(Ink("thread")))
+        frame.vertical_line(x, area.y + 1, area.height - 1, line, intern_style(CellStyle("thread")))
     for before, after in pairwise(lanes):
         if before.side != after.side and before.name:
             x = (columns[before.name] + columns[after.name]) // 2
@@ -222,16 +224,18 @@ def _paint_lifelines(frame: Frame, area: Box, lanes: Sequence[Lane], style: Diag
 
 
 def _visible_rows_and_heights(
-    diagram: SequenceDiagram, indexes: list[int], room: int, focus_row: int
+    diagram: SequenceDiagram, row_indexes: list[int], max_height: int, focus_row: int
 ) -> list[tuple[int, int]]:
     """Return the index and the height of each row that is drawn."""
     for arrow_height, chip_height in _ROW_HEIGHTS:
-        placed = [(i, arrow_height if diagram.rows[i].is_arrow else chip_height) for i in indexes]
-        if sum(height for _, height in placed) <= room:
+        placed = [
+            (i, arrow_height if diagram.rows[i].is_arrow else chip_height) for i in row_indexes
+        ]
+        if sum(height for _, height in placed) <= max_height:
             return placed
-    last = sum(index <= focus_row for index in indexes)
-    first = max(0, min(last - room, len(indexes) - room))
-    return [(index, 1) for index in indexes[first : first + room]]
+    last = sum(index <= focus_row for index in row_indexes)
+    first = max(0, min(last - max_height, len(row_indexes) - max_height))
+    return [(index, 1) for index in row_indexes[first : first + max_height]]
 
 
 def _paint_arrow(
@@ -274,7 +278,7 @@ def _paint_arrow(
     frame.text(left + (length - len(label)) // 2, y, label, text_role, bold=bold)
 
 
-def _paint_decision(
+def _paint_lifeline_note(
     frame: Frame, area: Box, row: SequenceRow, column: int, y: int, *, dimmed: bool
 ) -> None:
     label = first_fitting(row.labels, area.width - 2)
@@ -291,6 +295,8 @@ def _paint_decision(
 
 def _paint_time_offset(frame: Frame, box: Box, y: int, offset_us: int, *, selected: bool) -> None:
     text = f"{offset_us / 1000:.{1 if abs(offset_us) < 99_950 else 0}f}"
-    frame.right(box.x + TIME_COLUMNS - 1, y, text, "title" if selected else "muted", bold=selected)
+    frame.text_right(
+        box.x + TIME_COLUMNS - 1, y, text, "title" if selected else "muted", bold=selected
+    )
     if selected:
         frame.text(box.x, y, "▸", "title", bold=True)

@@ -7,16 +7,21 @@ from typing import Final
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, muted_legend, paint_panel, paste_with_click_targets
 from tui.scene import Scene
-from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
+from tui.screens.messages.sequence_diagram import (
+    DiagramStyle,
+    Lifeline,
+    choose_lifelines,
+    paint_diagram,
+)
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
-from tui.screens.panels.followed import find_stale_read, trace_replay_progress
-from tui.screens.panels.ring_state import short_labels
+from tui.screens.panels.followed import find_stale_read, replayed_trace_and_step
+from tui.screens.panels.ring_state import short_node_labels
 from tui.status.stories.sequence import (
     SequenceDiagram,
     operation_label_variants,
     sequence_diagram_of,
 )
-from tui.status.stories.story import Story, operation_kind, operation_result
+from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_text import trace_title
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
@@ -41,7 +46,7 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the trace that is being replayed, or each node's traffic if nothing has been traced."""
     if box.width < 4 or box.height < 2:
         return
-    story, played = trace_replay_progress(scene)
+    story, played = replayed_trace_and_step(scene)
     stale_read = find_stale_read(scene, story) if story is not None else None
     diagram = sequence_diagram_of(story, scene.view, stale_read) if story is not None else None
     # A sampled cluster traces too few messages for a background exchange to be complete.
@@ -49,16 +54,18 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if story is None or diagram is None or not diagram.rows or incomplete:
         paint_traffic_panel(frame, scene, box)
         return
-    lanes = choose_lanes(scene, diagram, box.width - 4)
-    idle = _idle_note(scene, diagram, lanes)
+    lanes = choose_lifelines(scene, diagram, box.width - 4)
+    idle = _uninvolved_nodes_note(scene, diagram, lanes)
     key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
-    panel = _PANELS.get(diagram, key, lambda: _render(scene, story, diagram, played, box))
+    panel = _PANELS.get(diagram, key, lambda: _render_panel(scene, story, diagram, played, box))
     paste_with_click_targets(frame, panel, box.x, box.y)
     if not idle or box.height >= _FOOTER_MIN_HEIGHT:
         _paint_message_rates(frame, scene.view, box)
 
 
-def count_idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
+def count_uninvolved_nodes(
+    view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lifeline, ...]
+) -> int:
     """Return the number of nodes that are not in the sequence diagram and took no part in the
     trace.
     """
@@ -67,27 +74,29 @@ def count_idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[L
     return max(0, total - sum(1 for name in involved if name))
 
 
-def _idle_note(scene: Scene, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> str:
+def _uninvolved_nodes_note(
+    scene: Scene, diagram: SequenceDiagram, lanes: tuple[Lifeline, ...]
+) -> str:
     """Return a note that explains why some nodes have no lifeline, or "" if all have one."""
-    count = count_idle_nodes(scene.view, diagram, lanes)
+    count = count_uninvolved_nodes(scene.view, diagram, lanes)
     if not count:
         return ""
     omitted = scene.view.nodes.keys() - {lane.name for lane in lanes}
     if len(omitted) == count <= 2:
-        return f"{' and '.join(sorted(short_labels(scene)[name] for name in omitted))} took no part"
+        return f"{' and '.join(sorted(short_node_labels(scene)[name] for name in omitted))} took no part"
     return f"{counted(count, 'other node')} took no part"
 
 
-def _render(
-    scene: Scene, story: Story, diagram: SequenceDiagram, rows_played: int, box: Box
+def _render_panel(
+    scene: Scene, trace: CausalTrace, diagram: SequenceDiagram, rows_played: int, box: Box
 ) -> Frame:
-    lanes = choose_lanes(scene, diagram, box.width - 4)
+    lanes = choose_lifelines(scene, diagram, box.width - 4)
     panel = Frame(box.width, box.height)
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
-    subtitle, status = _subtitle_and_status(scene, story, box.width)
+    subtitle, status = _subtitle_and_status(scene, trace, box.width)
     missing = unavailable_reason(scene.view, "messages")
-    legend = muted_legend(missing or _idle_note(scene, diagram, lanes))
-    if (read := find_stale_read(scene, story)) and read.missed:
+    legend = muted_legend(missing or _uninvolved_nodes_note(scene, diagram, lanes))
+    if (read := find_stale_read(scene, trace)) and read.missed:
         cause = STALE_CAUSES[read.missed.cause][0]
         legend = [[(first_fitting((f"stale, because {cause}", cause), box.width - 6), "bad")]]
     content = paint_panel(
@@ -111,18 +120,18 @@ def _render(
     return panel
 
 
-def _subtitle_and_status(scene: Scene, story: Story, width: int) -> tuple[str, str]:
+def _subtitle_and_status(scene: Scene, trace: CausalTrace, width: int) -> tuple[str, str]:
     """Return the panel's subtitle and status. The status is shortened to leave room for the slow
     motion label.
     """
-    if story.subject == "operation":
-        kind, result = operation_kind(story), operation_result(story)
+    if trace.subject == "operation":
+        kind, result = operation_kind(trace), operation_result(trace)
         took = f" {latency(result.took_us)}" if result is not None else ""
-        statuses = [label + took for label in operation_label_variants(kind, story.key)]
-        owner = "your" if story.key == scene.followed_key else "one"
+        statuses = [label + took for label in operation_label_variants(kind, trace.key)]
+        owner = "your" if trace.key == scene.followed_key else "one"
         subject = f"{owner} {'read' if kind == 'get' else 'write'}"
     else:
-        statuses, subject = [trace_title(story), trace_title(story).split()[0]], "replay"
+        statuses, subject = [trace_title(trace), trace_title(trace).split()[0]], "replay"
     subtitles = (f"{subject}, slowed down", "slowed down", "slowed") if scene.motion else (subject, "")  # fmt: skip
     room = width - len("╭ 4 Messages ") - len("  ─╮") - 3
     subtitle = first_fitting(subtitles, room - len(statuses[-1])) or subtitles[-1]
@@ -140,7 +149,7 @@ def _paint_message_rates(frame: Frame, view: ClusterView, box: Box) -> None:
     for entry in entries:
         if x + sum(len(text) for text, _ in entry) > end:
             break
-        x = frame.runs(x, y, entry)
+        x = frame.write_spans(x, y, entry)
 
 
 def _message_rate_labels(view: ClusterView) -> list[StyledText]:

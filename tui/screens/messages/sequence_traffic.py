@@ -11,18 +11,25 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.status.state.agreement import is_live
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import abbreviate_name, abbreviate_names, counted, latency, short_number, size
+from tui.view.format import (
+    abbreviate_name,
+    abbreviate_names,
+    counted,
+    format_bytes,
+    latency,
+    short_number,
+)
 from tui.view.model import NodeView, Sample
 
 _NAME_COLUMNS_MAX: Final = 18
 
 
 def _format_rate(
-    node: NodeView, count: Callable[[Sample], int], form: Callable[[float], str]
+    node: NodeView, count_of: Callable[[Sample], int], format_value: Callable[[float], str]
 ) -> str:
     samples = node.samples[-4:]
-    total, interval = sum(map(count, samples)), sum(sample.interval_us for sample in samples)
-    return form(total * 1_000_000 / interval) if total and interval else ""
+    total, interval = sum(map(count_of, samples)), sum(sample.interval_us for sample in samples)
+    return format_value(total * 1_000_000 / interval) if total and interval else ""
 
 
 def _format_alive_peers(node: NodeView) -> str:
@@ -33,8 +40,8 @@ def _format_alive_peers(node: NodeView) -> str:
 _COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
     "messages/s": lambda node: _format_rate(node, lambda s: sum(s.sent.values()), short_number),
     "ops/s": lambda node: _format_rate(node, lambda s: s.rates.puts + s.rates.gets, short_number),
-    "sent/s": lambda node: _format_rate(node, lambda s: s.bytes_out, size),
-    "received/s": lambda node: _format_rate(node, lambda s: s.bytes_in, size),
+    "sent/s": lambda node: _format_rate(node, lambda s: s.bytes_out, format_bytes),
+    "received/s": lambda node: _format_rate(node, lambda s: s.bytes_in, format_bytes),
     "slowest ping": lambda node: (
         latency(max(node.round_trips.values())) if node.round_trips else ""
     ),
@@ -73,13 +80,13 @@ def _paint_traffic_table(frame: Frame, box: Box, nodes: list[NodeView]) -> None:
     frame.text(box.x, box.y, "node", "muted")
     for y, (node, name) in enumerate(zip(nodes, names, strict=True), start=box.y + 1):
         frame.text(box.x, y, name, "title", bold=True)
-        frame.hit(box.x, y, box.width, 1, node.name)
+        frame.add_hitbox(box.x, y, box.width, 1, node.name)
     x = box.x + max(len("node"), *map(len, names))
     for heading, figure in _COLUMNS.items():
         cells = [figure(node) for node in nodes]
         width = max(len(heading), *map(len, cells)) + 2
         if any(cells) and x + width <= box.right:
             x += width
-            frame.right(x, box.y, heading, "muted")
+            frame.text_right(x, box.y, heading, "muted")
             for y, cell in enumerate(cells, start=box.y + 1):
-                frame.right(x, y, cell or "–", "" if cell else "faint")
+                frame.text_right(x, y, cell or "–", "" if cell else "faint")

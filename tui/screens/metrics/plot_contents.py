@@ -17,7 +17,7 @@ from tui.screens.metrics.plot_pane import Caption, PlotLine, PlotPane
 from tui.status.details import metrics
 from tui.status.details.metrics import SPAN_US, Curve, PlotName, RequestKind
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import duration, latency, short_number, size
+from tui.view.format import duration, format_bytes, latency, short_number
 
 NO_REQUESTS: Final = "No client requests to show yet."
 _EARLY_SLOTS: Final = ((15_000_000, 200), (30_000_000, 100))
@@ -41,7 +41,7 @@ class _TimeRange(NamedTuple):
     def span_us(self) -> int:
         return self.shown * (SPAN_US // self.slots)
 
-    def trimmed(self, curves: Sequence[Curve]) -> _TimeRange:
+    def trim_to_data(self, curves: Sequence[Curve]) -> _TimeRange:
         """Return the chart's time range without the empty slots before the curves' first value. The
         range is trimmed only during the first minute.
         """
@@ -52,10 +52,15 @@ class _TimeRange(NamedTuple):
             return self
         return self._replace(shown=max(2, *known))
 
-    def lines(self, curves: Sequence[Curve], label: Callable[[float], str]) -> tuple[PlotLine, ...]:
+    def to_plot_lines(
+        self, curves: Sequence[Curve], format_value: Callable[[float], str]
+    ) -> tuple[PlotLine, ...]:
         return tuple(
             PlotLine(
-                c.word, c.values[-self.shown :], c.role, "" if c.latest is None else label(c.latest)
+                c.word,
+                c.values[-self.shown :],
+                c.role,
+                "" if c.latest_value is None else format_value(c.latest_value),
             )
             for c in curves
         )
@@ -69,7 +74,7 @@ def _chart_time_range(scene: Scene, columns: int, plot_index: int) -> _TimeRange
     interval_us = min((each[-1].interval_us for each in samples), default=0)
     reports = SPAN_US // interval_us if interval_us else _SLOTS_MAX
     slots = max(2, min(max(columns, early), reports, _SLOTS_MAX))
-    end = metrics.axis_end(scene.now, slots, plot_index)
+    end = metrics.axis_end_us(scene.now, slots, plot_index)
     since_first = -((first - end) // (SPAN_US // slots))
     return _TimeRange(slots, max(2, min(slots, since_first)), end)
 
@@ -124,8 +129,8 @@ def _linear_chart(
     format_value: Callable[[float], str],
     window: _TimeRange,
 ) -> PlotPane:
-    window = window.trimmed(curves)
-    lines = window.lines(curves, format_value)
+    window = window.trim_to_data(curves)
+    lines = window.to_plot_lines(curves, format_value)
     return PlotPane(
         title=title,
         subtitle=subtitle,
@@ -157,8 +162,8 @@ def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     view, window = scene.view, _chart_time_range(scene, columns, plot_index)
     curves = metrics.traffic_curves(view, scene.now, window.slots, plot_index)
     unit = metrics.traffic_unit(view)
-    label = size if unit == "bytes" else short_number
-    total = f"{label(sum(curve.latest or 0.0 for curve in curves))}/s" if curves else ""
+    label = format_bytes if unit == "bytes" else short_number
+    total = f"{label(sum(curve.latest_value or 0.0 for curve in curves))}/s" if curves else ""
     largest = ", ".join(curve.word for curve in curves[:3])
     return replace(
         _linear_chart("Traffic", f"{unit}/s between nodes", curves, label, window),
@@ -175,7 +180,7 @@ def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane
     if changes and history:
         observed = scene.now - min(history[0].at, changes[0].began)
         span = min(span, (observed // 2_000_000 + 2) * 2_000_000)
-    end = metrics.change_chart_end_us(scene.now, span, columns)
+    end = metrics.convergence_axis_end_us(scene.now, span, columns)
     rows = metrics.convergence_series(changes, end, span, columns)
     roles = (("converged", "good"), ("spreading", "warn"))
     unnamed = [replace(change, text="") for change in changes]
@@ -184,7 +189,7 @@ def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane
         subtitle="time per membership change",
         brief=metrics.convergence_summary(changes),
         shortest=metrics.convergence_summary(unnamed),
-        minimal=metrics.convergence_summary(unnamed, median=False),
+        minimal=metrics.convergence_summary(unnamed, show_median=False),
         lines=tuple(
             PlotLine(word, tuple(row), role) for (word, role), row in zip(roles, rows, strict=True)
         ),
@@ -218,9 +223,9 @@ def secondary_charts(scene: Scene, columns: int, plot_index: int = 0) -> Iterato
         return latency(round(us))
 
     for title, subtitle, gauge, label in (
-        ("Memory", "as reported, all nodes", metrics.MEMORY, size),
-        ("Network", "bytes/s sent, all nodes", metrics.NETWORK, size),
-        ("Disk", "bytes/s written, all nodes", metrics.DISK, size),
+        ("Memory", "as reported, all nodes", metrics.MEMORY, format_bytes),
+        ("Network", "bytes/s sent, all nodes", metrics.NETWORK, format_bytes),
+        ("Disk", "bytes/s written, all nodes", metrics.DISK, format_bytes),
         ("Event loop lag", "slowest node", metrics.LAG, format_microseconds),
         ("Hints", "waiting for handoff", metrics.HINTS, "{:,.0f}".format),
     ):

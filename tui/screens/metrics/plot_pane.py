@@ -25,11 +25,11 @@ from typing import Final, Literal, NamedTuple
 from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
-from tui.draw.frame import DotRaster, Frame, ink_at
+from tui.draw.frame import DotRaster, Frame, style_by_id
 from tui.draw.panel import Box, fit, muted_legend, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS, Glyphs, GlyphSet
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.panels.wrapping import wrap
 from tui.view.model import TimelineMark
 
@@ -78,7 +78,7 @@ def plot_row_for_fraction(fraction: float, rows: int) -> int:
 
 
 @lru_cache(maxsize=CACHED_MAX)
-def curve_texts(
+def render_curves(
     width: int,
     height: int,
     top: float,
@@ -119,27 +119,27 @@ def curve_texts(
 def rasterize_curves(
     width: int,
     height: int,
-    top: float,
+    y_max: float,
     curves: tuple[Values, ...],
     kind: PlotKind,
     glyphs: GlyphSet,
 ) -> tuple[CurveSegment, ...]:
-    """Render curves like `curve_texts`, without plotext. As there, the lowest and the highest value
+    """Render curves like `render_curves`, without plotext. As there, the lowest and the highest value
     are in the middle of their rows.
     """
     raster, frame = DotRaster(width, height), Frame(width, height)
     dots_per_sample = 2 * (width - 1) / (max(map(len, curves), default=2) - 1 or 1)
 
     def position(column: int, value: float) -> tuple[float, float]:
-        fraction = min(max(value / top, 0.0), 1.0)
+        fraction = min(max(value / y_max, 0.0), 1.0)
         return 1 + column * dots_per_sample, 2 + (1 - fraction) * 4 * (height - 1)
 
     for number, values in enumerate(curves):
         for run in _split_at_gaps(values):
             starts = [run[0], *run] if kind == "line" else [(column, 0.0) for column, _ in run]
             for start, end in zip(starts, run, strict=False):
-                raster.line(position(*start), position(*end), number, rank=number)
-                raster.dot(*position(*end), number, number)
+                raster.draw_line(position(*start), position(*end), number, priority=number)
+                raster.draw_dot(*position(*end), number, number)
     raster.copy_to_frame(frame, 0, 0, glyphs)  # The ink of a cell is the number of its curve.
     return tuple(
         CurveSegment(y, x, curve_marker(curve, glyphs) or char, curve)
@@ -149,13 +149,13 @@ def rasterize_curves(
     )
 
 
-Run = list[tuple[int, float]]
+CurvePoints = list[tuple[int, float]]
 """Consecutive (column, value) points without a gap."""
 
 
-def _split_at_gaps(values: Values) -> list[Run]:
+def _split_at_gaps(values: Values) -> list[CurvePoints]:
     """Split a curve where samples are missing."""
-    runs: list[Run] = [[]]
+    runs: list[CurvePoints] = [[]]
     for column, value in enumerate(values):
         if value is None:
             runs.append([])
@@ -164,7 +164,7 @@ def _split_at_gaps(values: Values) -> list[Run]:
     return [run for run in runs if run]
 
 
-def _simplify_flat_segments(run: Run) -> Run:
+def _simplify_flat_segments(run: CurvePoints) -> CurvePoints:
     """Remove the interior points of horizontal line segments, because each point takes 30 µs to
     draw.
     """
@@ -255,19 +255,19 @@ class PlotPane(Struct, frozen=True):
         return any(value is not None for line in self.lines for value in line.values)
 
 
-def plot_area_width(width: int) -> int:
+def plot_area_width(panel_width: int) -> int:
     """Return the number of columns for the curves in a panel of this width."""
-    return max(2, width - 4 - LEFT - (RIGHT if width >= 54 else RIGHT_SMALL))
+    return max(2, panel_width - 4 - LEFT - (RIGHT if panel_width >= 54 else RIGHT_SMALL))
 
 
-def _curve_rows(box: Box) -> int:
+def _plot_height(panel: Box) -> int:
     """Return the number of rows left for the curves after the border, the time axis and its labels."""
-    return box.height - 4
+    return panel.height - 4
 
 
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
-    note = pane.note or (_LANES_NOTE if _fits_lanes(pane, _curve_rows(box)) else "")
+    note = pane.note or (_LANES_NOTE if _can_stack_curves(pane, _plot_height(box)) else "")
     status = (pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest)
     inner = paint_panel(
         frame, box, pane.title, subtitle=pane.subtitle, status=status, legend=muted_legend(note)
@@ -277,22 +277,22 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     if not pane.has_values:
         frame.write_lines(inner.x, inner.y, wrap(pane.empty, inner.width)[: inner.height], "muted")
         return
-    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _curve_rows(box))
+    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _plot_height(box))
     _paint_axes(frame, scene, pane, area)
-    if _fits_lanes(pane, area.height):
-        _paint_lanes(frame, scene, pane, area, inner.right + 1)
+    if _can_stack_curves(pane, area.height):
+        _paint_stacked_curves(frame, scene, pane, area, inner.right + 1)
         return
     for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
         frame.text(area.x + column, area.y + row, text, pane.lines[curve].role)
-    _paint_end_labels(frame, scene, pane, area, inner.right + 1)
+    _paint_curve_labels(frame, scene, pane, area, inner.right + 1)
     _paint_captions(frame, pane, area)
 
 
-def _fits_lanes(pane: PlotPane, rows: int) -> bool:
+def _can_stack_curves(pane: PlotPane, rows: int) -> bool:
     return pane.has_lanes and pane.has_values and rows >= len(pane.lines)
 
 
-def column_peaks(values: Values, width: int) -> list[float | None]:
+def max_per_column(values: Values, width: int) -> list[float | None]:
     """Resample a curve to `width` columns, and keep the highest value of each."""
     peaks: list[float | None] = []
     for column in range(width):
@@ -302,31 +302,35 @@ def column_peaks(values: Values, width: int) -> list[float | None]:
     return peaks
 
 
-def _paint_lanes(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: int) -> None:
+def _paint_stacked_curves(
+    frame: Frame, scene: Scene, pane: PlotPane, area: Box, label_end_x: int
+) -> None:
     """Draw each curve as bars in its own rows, between its peak value and its label."""
     pitch = area.height // len(pane.lines)
     for index, line in enumerate(reversed(pane.lines)):
-        base, peaks = area.bottom - 1 - index * pitch, column_peaks(line.values, area.width)
+        base, peaks = area.bottom - 1 - index * pitch, max_per_column(line.values, area.width)
         top = max(filter(None, peaks), default=0.0)
         highest = base
         for x, value in enumerate(peaks, area.x):
             if value is not None:
-                height = pane.axis.height(value) if pane.axis.decades else value / (top or 1)
+                height = (
+                    pane.axis.height_fraction(value) if pane.axis.decades else value / (top or 1)
+                )
                 height *= 1 - 0.125 / pitch  # Lanes must not touch.
                 # A bar that covers the line of a fault takes its colour.
-                role = line.role if frame.is_blank(x, base) else ink_at(frame.inks[base][x]).fg
+                role = line.role if frame.is_blank(x, base) else style_by_id(frame.inks[base][x]).fg
                 for up, char in enumerate(vertical_bar_glyphs(height, pitch, scene.glyphs)):
                     frame.text(x, base - up, char, role)
                     highest = min(highest, base - up)
         peak = pane.number(float(f"{top:.2g}") if pane.axis.decades else top)
-        frame.right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
-        _paint_label(frame, area.right + 1, base, line.word, line, right)
+        frame.text_right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
+        _paint_label(frame, area.right + 1, base, line.word, line, label_end_x)
 
 
 def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
     for at, value, text in pane.captions:
         x = area.right - 1 - (pane.end - at) * area.width // pane.span_us
-        y = area.y + plot_row_for_fraction(pane.axis.height(value), area.height)
+        y = area.y + plot_row_for_fraction(pane.axis.height_fraction(value), area.height)
         for start in (x + 2, x - 1 - len(text)):
             end = start + len(text)
             is_inside = area.x <= start and end <= area.right
@@ -337,14 +341,17 @@ def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
 
 def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveSegment, ...]:
     """Render the curves of a chart. This is the expensive step, and its result is cached."""
-    if not pane.has_values or _fits_lanes(pane, _curve_rows(box)):
+    if not pane.has_values or _can_stack_curves(pane, _plot_height(box)):
         return ()
     heights = tuple(
-        tuple(None if v is None else round(pane.axis.height(v) * SCALE, 1) for v in line.values)
+        tuple(
+            None if v is None else round(pane.axis.height_fraction(v) * SCALE, 1)
+            for v in line.values
+        )
         for line in pane.lines
     )
-    return curve_texts(
-        plot_area_width(box.width), _curve_rows(box), SCALE, heights, pane.kind, glyphs
+    return render_curves(
+        plot_area_width(box.width), _plot_height(box), SCALE, heights, pane.kind, glyphs
     )
 
 
@@ -354,11 +361,11 @@ def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
     x, y, across, rows = area
     frame.write_lines(x - 1, y, [glyphs.upright] * rows, "border")
     taken: set[int] = set()
-    for tick in () if _fits_lanes(pane, rows) else reversed(pane.axis.ticks):
-        row = plot_row_for_fraction(pane.axis.height(tick), rows)
+    for tick in () if _can_stack_curves(pane, rows) else reversed(pane.axis.ticks):
+        row = plot_row_for_fraction(pane.axis.height_fraction(tick), rows)
         if row not in taken:
             taken.add(row)
-            frame.right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
+            frame.text_right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
     frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
     _paint_time_labels(frame, scene, pane, area)
     latest: dict[int, list[TimelineMark]] = {}
@@ -367,10 +374,12 @@ def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
         if 0 <= back < pane.span_us and mark.at <= scene.now:
             latest.setdefault(across - 1 - back * across // pane.span_us, []).append(mark)
     for column, marks in latest.items():
-        _paint_marks(frame, glyphs, marks, Box(x + column, y, 1, rows))
+        _paint_event_markers(frame, glyphs, marks, Box(x + column, y, 1, rows))
 
 
-def _paint_marks(frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], column: Box) -> None:
+def _paint_event_markers(
+    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], column: Box
+) -> None:
     """Draw the event markers for one column of a chart. The last event gets a symbol on the time
     axis. The last fault or repair gets a vertical line.
     """
@@ -390,17 +399,17 @@ def _paint_marks(frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], column
 
 def _paint_time_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
     x, y = area.x, area.bottom + 1
-    first = clock(scene, pane.end - pane.span_us, 0)
-    last = clock(scene, min(pane.end, scene.now), 0)
+    first = format_clock(scene, pane.end - pane.span_us, 0)
+    last = format_clock(scene, min(pane.end, scene.now), 0)
     frame.text(x, y, first, "faint")
     if area.width >= 2 * len(first) + 2:
-        frame.right(x + area.width, y, last, "faint")
-    middle = clock(scene, pane.end - pane.span_us // 2, 0)
+        frame.text_right(x + area.width, y, last, "faint")
+    middle = format_clock(scene, pane.end - pane.span_us // 2, 0)
     if area.width >= 3 * len(first) + 6:
         frame.text(x + area.width // 2 - len(middle) // 2, y, middle, "faint")
 
 
-def _paint_end_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: int) -> None:
+def _paint_curve_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box, max_x: int) -> None:
     """Label the end of each curve with its name and last value, moving labels apart where they
     collide.
     """
@@ -408,17 +417,19 @@ def _paint_end_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box, rig
     for number, line in enumerate(pane.lines):
         known = [value for value in line.values if value is not None]
         if known:
-            wanted.append((plot_row_for_fraction(pane.axis.height(known[-1]), area.height), number))
+            wanted.append(
+                (plot_row_for_fraction(pane.axis.height_fraction(known[-1]), area.height), number)
+            )
     row = -1
     for index, (wanted_row, number) in enumerate(sorted(wanted)[: area.height]):
         row = max(row + 1, min(wanted_row, area.height - (len(wanted) - index)))
         line = pane.lines[number]
         letter = curve_marker(number, scene.glyphs)
         text = f"{letter} {line.word}" if letter else line.word
-        _paint_label(frame, area.right + 1, area.y + row, text, line, right)
+        _paint_label(frame, area.right + 1, area.y + row, text, line, max_x)
 
 
-def _paint_label(frame: Frame, x: int, y: int, text: str, line: PlotLine, right: int) -> None:
-    end = frame.text(x, y, fit(text, right - x), line.role, bold=True)
-    if right - end - 1 >= len(line.figure):
+def _paint_label(frame: Frame, x: int, y: int, text: str, line: PlotLine, max_x: int) -> None:
+    end = frame.text(x, y, fit(text, max_x - x), line.role, bold=True)
+    if max_x - end - 1 >= len(line.figure):
         frame.text(end + 1, y, line.figure, "")

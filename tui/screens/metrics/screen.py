@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, NextColumn
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.draw.sparkline import paint_spark, spark, vertical_bar_glyphs
+from tui.draw.sparkline import paint_sparkline, sparkline_text, vertical_bar_glyphs
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
@@ -28,7 +28,7 @@ from tui.screens.metrics.plot_contents import (
 )
 from tui.screens.metrics.plot_pane import (
     PlotPane,
-    column_peaks,
+    max_per_column,
     paint_pane,
     plot_area_width,
     render_pane_curves,
@@ -73,9 +73,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     layout = _choose_layout(scene, width, height)
     if layout.charts.height < 3 or width < 20:
         return frame
-    panels = _substitute_panels(scene)
+    panels = _fallback_panel_painters(scene)
     across = 0
-    for name, chart, box in _placed_charts(scene, layout):
+    for name, chart, box in _lay_out_charts(scene, layout):
         across = plot_area_width(box.width)
         if not chart.has_values and (paint_other := next(panels, None)):
             paint_other(frame, scene, box)
@@ -88,14 +88,14 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             continue
         paint_pane(frame, scene, chart, box)
         if layout.is_grid:
-            frame.hit(*box, PLOT_TARGET_PREFIX + name)
+            frame.add_hitbox(*box, PLOT_TARGET_PREFIX + name)
     if layout.metric_list is not None:
         paint_list = _paint_sidebar if layout.charts.x else _paint_metric_list
         paint_list(frame, scene, layout.metric_list, across)
     return frame
 
 
-def _substitute_panels(scene: Scene) -> Iterator[Callable[[Frame, Scene, Box], None]]:
+def _fallback_panel_painters(scene: Scene) -> Iterator[Callable[[Frame, Scene, Box], None]]:
     """Yield the panels that take the places of charts without data."""
     observed = scene.view.observed
     if observed.links:
@@ -110,11 +110,11 @@ def prerender_charts(scene: Scene, width: int, height: int) -> None:
     """Render the curves of the grid in idle time, so that the next frame finds them in the cache."""
     layout = _choose_layout(scene, width, height)
     if layout.is_grid:
-        for _, chart, box in _placed_charts(scene, layout):
+        for _, chart, box in _lay_out_charts(scene, layout):
             render_pane_curves(chart, scene.glyphs, box)
 
 
-def _placed_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, PlotPane, Box]]:
+def _lay_out_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, PlotPane, Box]]:
     area = layout.charts
     if layout.is_grid:
         rows = area.split_top(area.height // 2)
@@ -147,8 +147,8 @@ def _selected_plot_name(scene: Scene) -> PlotName:
 
 def _normalized_heights(chart: PlotPane, width: int) -> list[float | None]:
     """Resample the first curve to `width` columns, as heights from 0 to 1. Peaks are kept."""
-    peaks = column_peaks(chart.lines[0].values, width)
-    return [None if peak is None else chart.axis.height(peak) for peak in peaks]
+    peaks = max_per_column(chart.lines[0].values, width)
+    return [None if peak is None else chart.axis.height_fraction(peak) for peak in peaks]
 
 
 def _chart_summary_text(chart: PlotPane, width: int) -> str:
@@ -157,7 +157,9 @@ def _chart_summary_text(chart: PlotPane, width: int) -> str:
     return first_fitting((chart.brief, chart.shortest, chart.minimal or chart.shortest), width)
 
 
-def _paint_name(frame: Frame, scene: Scene, x: int, y: int, title: str, *, selected: bool) -> int:
+def _paint_title(
+    frame: Frame, scene: Scene, x: int, y: int, title: str, *, selected: bool
+) -> NextColumn:
     if selected:
         frame.text(x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)
         return frame.text(x, y, title, "badge", bg="selection", bold=True)
@@ -172,18 +174,18 @@ def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -
     spark_width = BRIEF if inner.width >= 70 else 0
     for y, name in enumerate(PLOTS, inner.y):
         chart = CHARTS[name](scene, chart_width, 0)
-        _paint_name(
+        _paint_title(
             frame, scene, inner.x, y, chart.title, selected=name == _selected_plot_name(scene)
         )
         x = inner.x + 13
         if chart.has_values and spark_width:
-            curve = spark(_normalized_heights(chart, spark_width), 1.0, scene.glyphs)
-            paint_spark(frame, (x, y), curve, "accent", scene.glyphs)
+            curve = sparkline_text(_normalized_heights(chart, spark_width), 1.0, scene.glyphs)
+            paint_sparkline(frame, (x, y), curve, "accent", scene.glyphs)
             x += spark_width + 2
         frame.text(
             x, y, _chart_summary_text(chart, inner.right - x), "" if chart.has_values else "muted"
         )
-        frame.hit(box.x, y, box.width, 1, PLOT_TARGET_PREFIX + name)
+        frame.add_hitbox(box.x, y, box.width, 1, PLOT_TARGET_PREFIX + name)
 
 
 def _paint_sidebar(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
@@ -196,21 +198,23 @@ def _paint_sidebar(frame: Frame, scene: Scene, box: Box, chart_width: int) -> No
     for place, name in enumerate(PLOTS):
         entry = Box(inner.x, inner.y + place * step, inner.width, step)
         chart = CHARTS[name](scene, chart_width, 0 if scene.plot else place)
-        _paint_entry(frame, scene, chart, entry, selected=name == scene.plot)
-        frame.hit(*entry, PLOT_TARGET_PREFIX + name)
+        _paint_sidebar_entry(frame, scene, chart, entry, selected=name == scene.plot)
+        frame.add_hitbox(*entry, PLOT_TARGET_PREFIX + name)
     if others:
         inner = paint_panel(frame, lower, "Resources")
         for place, chart in enumerate(others):
             entry = Box(inner.x, inner.y + place * step, inner.width, step)
-            _paint_entry(frame, scene, chart, entry, selected=False)
+            _paint_sidebar_entry(frame, scene, chart, entry, selected=False)
 
 
-def _paint_entry(frame: Frame, scene: Scene, chart: PlotPane, box: Box, *, selected: bool) -> None:
-    x = _paint_name(frame, scene, box.x, box.y, chart.title, selected=selected)
+def _paint_sidebar_entry(
+    frame: Frame, scene: Scene, chart: PlotPane, box: Box, *, selected: bool
+) -> None:
+    x = _paint_title(frame, scene, box.x, box.y, chart.title, selected=selected)
     if not chart.has_values:
         frame.write_lines(box.x, box.y + 1, wrap(chart.empty, box.width)[: box.height - 1], "muted")
         return
-    frame.right(box.right, box.y, _chart_summary_text(chart, box.right - x - 2))
+    frame.text_right(box.right, box.y, _chart_summary_text(chart, box.right - x - 2))
     rows = box.height - 2
     frame.text(box.x, box.y + rows, SETS[scene.glyphs].ghost * box.width, "border")
     for x, height in enumerate(_normalized_heights(chart, box.width), box.x):

@@ -11,7 +11,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.node.screen import subject
+from tui.screens.node.screen import displayed_node
 from tui.screens.panels.parts import MAILBOX_LONG
 from tui.screens.panels.wrapping import wrap, wrap_items
 from tui.status.details.applications import (
@@ -20,7 +20,7 @@ from tui.status.details.applications import (
     supervised_applications,
     supervision_tree_lines,
 )
-from tui.status.details.node_detail import node_sentence
+from tui.status.details.node_detail import summarize_node
 from tui.status.state.agreement import is_live
 from tui.view.format import counted
 from tui.view.model import NodeView
@@ -42,7 +42,7 @@ class _Columns(NamedTuple):
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
-    name, box = subject(scene), body_box(width, height)
+    name, box = displayed_node(scene), body_box(width, height)
     node = scene.view.nodes[name] if name is not None else None
     if node is None or not node.applications:
         paint_chrome(frame, scene, "applications", name or "")
@@ -51,7 +51,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             text = "Only Erlang nodes report applications."
             frame.text(inner.x, inner.y, fit(text, inner.width), "faint")
         return frame
-    sentence = node_sentence(scene.view, node.name, scene.now)
+    sentence = summarize_node(scene.view, node.name, scene.now)
     paint_chrome(frame, scene, "applications", node.name, sentence)
     selected, running = find_application(node, scene.application), supervised_applications(node)
     libraries = ", ".join(item.name for item in node.applications if not item.processes)
@@ -92,7 +92,7 @@ def _paint_application_list(
             is_selected, label = application is selected, fit(application.name, inner.width - 2)
             if is_selected:
                 frame.text(x, y, SETS[scene.glyphs].here, "selection", bold=True)
-            frame.hit(x + 2, y, len(label), 1, APPLICATION + application.name)
+            frame.add_hitbox(x + 2, y, len(label), 1, APPLICATION + application.name)
             role = "selection" if is_selected else "title"
             x = frame.text(x + 2, y, label, role, bold=is_selected) + 2
 
@@ -124,8 +124,8 @@ def _paint_supervision_tree(
     if module:
         frame.text(module, inner.y, "module", "muted")
     frame.text(kind, inner.y, "type", "muted")
-    frame.right(inner.right - 10, inner.y, "mailbox", "muted")
-    frame.right(inner.right, inner.y, "restarts", "muted")
+    frame.text_right(inner.right - 10, inner.y, "mailbox", "muted")
+    frame.text_right(inner.right, inner.y, "restarts", "muted")
     for y, line in enumerate(lines[first : first + rows], inner.y + 1):
         _paint_process(frame, columns, y, line)
 
@@ -147,9 +147,9 @@ def _paint_process(frame: Frame, columns: _Columns, y: int, line: TreeLine) -> N
         )
     frame.text(columns.kind, y, _process_kind_label(process), "" if process.supervises else "faint")
     role = "warn" if process.queue >= MAILBOX_LONG else ""
-    frame.right(columns.right - 10, y, f"{process.queue:,}", role)
+    frame.text_right(columns.right - 10, y, f"{process.queue:,}", role)
     if process.restarts:
-        frame.right(columns.right, y, f"{process.restarts}×", "warn")
+        frame.text_right(columns.right, y, f"{process.restarts}×", "warn")
 
 
 def _process_kind_label(process: SupervisedProcess) -> str:

@@ -18,13 +18,13 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import (
     format_ranges,
-    hints_stored_for,
-    owned_partitions,
-    rooms_of,
+    hint_counts_by_holder,
+    partitions_by_replica_rank,
+    room_count_and_names,
 )
-from tui.status.state.agreement import agreement
-from tui.status.state.system import reports
-from tui.view.format import age, counted, duration, listed, partition_amount
+from tui.status.state.agreement import member_agreement
+from tui.status.state.system import reports_metric
+from tui.view.format import age, counted, duration, format_partitions, join_spaced
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
@@ -56,7 +56,7 @@ def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
             frame.text(box.x + offset, y, fit(field.value, box.width - offset), field.role)
 
 
-def engine_fields(node: NodeView) -> list[Field]:
+def system_specific_fields(node: NodeView) -> list[Field]:
     """Return the tags and figures that only an external system reports."""
     tags = [Field(f"tag {key}", value) for key, value in node.tags.items()]
     others = [extra for extra in node.extras if extra[0] not in (PORT_LABEL, SHELL_LABEL)]
@@ -73,42 +73,52 @@ def wrap_fields(fields: list[Field], width: int) -> list[Field]:
     ]
 
 
-def data_summary(scene: Scene, node: NodeView) -> list[Field]:
+def storage_summary(scene: Scene, node: NodeView) -> list[Field]:
     """Return a short summary of the data that a node stores. The summary is shown when the screen
     has no room for the Data panel.
     """
-    rooms, _ = rooms_of(scene.view, node.name)
-    fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
+    rooms, _ = room_count_and_names(scene.view, node.name)
+    fields = [
+        *_replica_fields(scene, node),
+        *_hint_fields(scene, node),
+        *_transfer_and_fault_fields(node),
+    ]
     return [*fields, Field("rooms", f"{rooms:,}")] if rooms else fields
 
 
-def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
+def storage_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
     """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
-    fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
+    fields = [
+        *_replica_fields(scene, node),
+        *_hint_fields(scene, node),
+        *_transfer_and_fault_fields(node),
+    ]
     if node.telling is None:
         fields.append(_anti_entropy_field(scene, node))
-    count, rooms = rooms_of(scene.view, node.name)
+    count, rooms = room_count_and_names(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
     if count:
         names = " ".join(rooms) + " …" * (count > len(rooms))
         first = wrap(names, max(8, room - 2), break_on_hyphens=False)[0]
         fields.append(Field(counted(count, "room"), names if len(names) <= room else f"{first} …"))
-    for rank, partitions in enumerate(owned_partitions(scene.view, node.name, scene.now), 1):
+    for rank, partitions in enumerate(
+        partitions_by_replica_rank(scene.view, node.name, scene.now), 1
+    ):
         lines = wrap(format_ranges(partitions), room, max_lines=3, placeholder=" …")
         label = f"{_ORDINALS.get(rank, f'{rank}th')} replica of"
         fields += [Field("" if row else label, line) for row, line in enumerate(lines)]
     return fields
 
 
-def _replica_count(scene: Scene, node: NodeView) -> list[Field]:
+def _replica_fields(scene: Scene, node: NodeView) -> list[Field]:
     if node.ring is None:
-        return [Field("replicas", "not reported", "faint")] * reports(scene.view, "ring")
-    owned = sum(map(len, owned_partitions(scene.view, node.name, scene.now)))
+        return [Field("replicas", "not reported", "faint")] * reports_metric(scene.view, "ring")
+    owned = sum(map(len, partitions_by_replica_rank(scene.view, node.name, scene.now)))
     keys = f", {counted(node.keys, 'key')}" if owned else ""
     return [Field("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")]
 
 
-def _hints(scene: Scene, node: NodeView) -> list[Field]:
+def _hint_fields(scene: Scene, node: NodeView) -> list[Field]:
     fields: list[Field] = []
     if node.hints:
         stored = ", ".join(f"{hint.count:,} for {hint.target}" for hint in node.hints)
@@ -118,20 +128,20 @@ def _hints(scene: Scene, node: NodeView) -> list[Field]:
         fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
     elif node.telling is None:
         fields.append(Field("hints stored", "none", "faint"))
-    waiting = hints_stored_for(scene.view, node.name, agreement(scene.view, scene.now))
+    waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))
     if waiting:
         holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
-        total = f"{sum(waiting.values()):,} on {listed(list(waiting), 4)}"
+        total = f"{sum(waiting.values()):,} on {join_spaced(list(waiting), 4)}"
         fields.append(Field("hints waiting", holders if len(waiting) <= 3 else total, "warn"))
     return fields
 
 
-def _activities(node: NodeView) -> list[Field]:
+def _transfer_and_fault_fields(node: NodeView) -> list[Field]:
     fields: list[Field] = []
     if node.filling:
         waiting = f", waiting for {node.waiting_on}" if node.waiting_on else ""
         fields.append(
-            Field("receiving", partition_amount(node.ring, node.filling) + waiting, "joining")
+            Field("receiving", format_partitions(node.ring, node.filling) + waiting, "joining")
         )
     for row in list(node.transfers.values())[:2]:
         source = f" from {row.source}" if row.source else ""
@@ -155,9 +165,11 @@ def _anti_entropy_field(scene: Scene, node: NodeView) -> Field:
     if not compared:
         return Field("anti-entropy", "no current result", "faint")
     ago = f"{age(scene.now - max(tree.at for tree in compared))} ago"
-    differing = [tree for tree in compared if not tree.clean]
+    differing = [tree for tree in compared if not tree.is_in_sync]
     if not differing:
-        return Field("anti-entropy", f"in sync with {listed([t.peer for t in compared], 4)}, {ago}")
+        return Field(
+            "anti-entropy", f"in sync with {join_spaced([t.peer for t in compared], 4)}, {ago}"
+        )
     worst = max(differing, key=lambda tree: (tree.differing + tree.unready, tree.peer))
     count = f"{worst.differing + worst.unready} of {worst.shared}"
     return Field("anti-entropy", f"{count} differ from {worst.peer}, {ago}", "warn")
@@ -169,7 +181,9 @@ def failure_detector_fields(scene: Scene) -> list[Field]:
     if config is None:
         return []
     membership, nodes = config.membership, len(scene.view.nodes)
-    silent, refused = (_suspicion_range(membership, kind, nodes) for kind in ("silent", "refused"))
+    silent, refused = (
+        _format_timeout_range(membership, kind, nodes) for kind in ("silent", "refused")
+    )
     return [
         Field("profile", config.profile),
         Field("probe interval", duration(membership.probe_period_us)),
@@ -183,13 +197,17 @@ def failure_detector_fields(scene: Scene) -> list[Field]:
     ]
 
 
-def _suspicion_range(config: MembershipConfig, evidence: SuspicionEvidence, nodes: int) -> str:
+def _format_timeout_range(
+    config: MembershipConfig, evidence: SuspicionEvidence, node_count: int
+) -> str:
     """Format the shortest and the longest possible suspicion timeout. The shortest applies if all
     other nodes confirm the suspicion, and the longest if no node does.
     """
-    others = max(0, nodes - 2)
+    others = max(0, node_count - 2)
     shortest, longest = (
-        duration(suspicion_timeout_us(config, evidence, confirmed, others, nodes), minutes=False)
+        duration(
+            suspicion_timeout_us(config, evidence, confirmed, others, node_count), use_minutes=False
+        )
         for confirmed in (others, 0)
     )
     return longest if shortest == longest else f"{shortest.removesuffix(' s')}–{longest}"

@@ -8,14 +8,14 @@ from typing import Final, NamedTuple
 from cluster.values.snapshot import ReportedFigure
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, paint_panel
-from tui.draw.sparkline import paint_spark, spark
-from tui.draw.stretch import history_buckets, stretched
+from tui.draw.sparkline import paint_sparkline, sparkline_text
+from tui.draw.stretch import history_buckets, stretch_to_width
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.node.data_panel import Field, paint_fields
 from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
-from tui.status.state.system import engine_info, reports
+from tui.status.state.system import engine_info, reports_metric
 from tui.view.format import short_number
 from tui.view.model import NodeView, Sample
 from tui.view.series import Series, max_across_series, node_series
@@ -37,7 +37,7 @@ _METRICS: Final = (
     Metric("writes/s", node_detail.puts_per_second, "operations"),
     Metric("reads/s", node_detail.gets_per_second, "operations"),
     Metric("p50 ms", node_detail.median_latency_ms, "latencies"),
-    Metric("p99 ms", node_detail.slowest_ms, "latencies"),
+    Metric("p99 ms", node_detail.p99_latency_ms, "latencies"),
     Metric("hints", node_detail.stored_hint_count, "hints", is_gauge=True),
     Metric("messages/s", node_detail.messages_per_second, "messages"),
     Metric("network kB/s", node_detail.network_kb_per_second, "network"),
@@ -55,7 +55,7 @@ _EXTERNAL_METRICS: Final = (
 def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
     """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
-    metrics = [metric for metric in known if reports(scene.view, metric.figure)]
+    metrics = [metric for metric in known if reports_metric(scene.view, metric.figure)]
     if node.telling is None and node.samples and not any(map(node_detail.memory_mb, node.samples)):
         machine = (m for m in metrics if m.figure in _MACHINE_FIGURES)
         unused = [m for m in machine if not any(map(m.value, node.samples))]
@@ -89,11 +89,11 @@ def paint_metrics_panel(
             node, scene.now, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
         )
         role = "warn" if metric.figure == "hints" and any(series) else "band"
-        _paint_chart(frame, scene, chart, stretched(series, columns), role)
+        _paint_chart(frame, scene, chart, stretch_to_width(series, columns), role)
         y, latest = chart.bottom - 1, _current_metric_value(scene, node, metric)
         frame.text(inner.x, y, metric.label, "muted")
         text = short_number(latest) if latest >= 0 else "–"
-        frame.right(inner.right, y, text, "" if latest >= 0.05 else "faint")
+        frame.text_right(inner.right, y, text, "" if latest >= 0.05 else "faint")
     paint_fields(frame, inner.split_top(len(metrics) * chart_rows)[1], details)
 
 
@@ -109,7 +109,9 @@ def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float
 def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: ColourRole) -> None:
     top = max_across_series([series], 1.0)
     if box.height == 1:
-        paint_spark(frame, (box.x, box.y), spark(series, top, scene.glyphs), role, scene.glyphs)
+        paint_sparkline(
+            frame, (box.x, box.y), sparkline_text(series, top, scene.glyphs), role, scene.glyphs
+        )
         return
     blocks = " " + SETS[scene.glyphs].spark
     steps = 8 * box.height - 5  # Half of the top row stays empty, to separate the charts.
@@ -119,4 +121,4 @@ def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: Col
         if row:
             frame.text(box.x, box.bottom - 1 - row, line, role)
         else:
-            paint_spark(frame, (box.x, box.bottom - 1), line, role, scene.glyphs)
+            paint_sparkline(frame, (box.x, box.bottom - 1), line, role, scene.glyphs)

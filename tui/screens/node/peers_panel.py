@@ -18,7 +18,7 @@ from tui.screens.panels.members_table import LATE_US
 from tui.screens.panels.parts import state_glyph
 from tui.status.details.node_detail import LinkTraffic, link_traffic
 from tui.status.state.agreement import is_live
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 from tui.view.format import age, counted
 from tui.view.model import NodeView
 
@@ -41,8 +41,8 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
         return
     wide = inner.width >= _WIDE
     is_estimated = has_estimated_round_trips(node)
-    has_heard = reports(scene.view, "heard") and not is_estimated
-    has_trips = wide if has_heard else is_estimated or reports(scene.view, "round trips")
+    has_heard = reports_metric(scene.view, "heard") and not is_estimated
+    has_trips = wide if has_heard else is_estimated or reports_metric(scene.view, "round trips")
     name_width = min(20, inner.width - 45) if wide else 4 if has_trips else 6
     state_x = inner.x + name_width + 1
     back_x = inner.right - (11 if wide else 7)
@@ -52,12 +52,12 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
     frame.text(state_x, inner.y, "state", "muted")
     frame.text(back_x, inner.y, "sees it as" if wide else "sees it", "muted")
     if has_heard:
-        frame.right(heard_right, inner.y, "heard", "muted")
+        frame.text_right(heard_right, inner.y, "heard", "muted")
     if has_trips:
         heading = "estimated round trip" if is_estimated else "round trip"
-        frame.right(trip_right, inner.y, heading if wide else "RTT", "muted")
+        frame.text_right(trip_right, inner.y, heading if wide else "RTT", "muted")
     if len(peers) >= inner.height:
-        peers.sort(key=lambda peer: _is_alive(node, peer))
+        peers.sort(key=lambda peer: _considers_alive(node, peer))
     shown = peers if len(peers) < inner.height else peers[: max(0, inner.height - 2)]
     labels = node_labels(scene, name_width)
     traffic = link_traffic(scene.view, node.name, scene.now) if wide else {}
@@ -68,22 +68,24 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
         if has_heard:
             at = node.heard.get(peer.name, 0)
             late = bool(at) and scene.now - at > LATE_US
-            frame.right(heard_right, y, age(scene.now - at) if at else "–", "warn" if late else "")
+            frame.text_right(
+                heard_right, y, age(scene.now - at) if at else "–", "warn" if late else ""
+            )
         if has_trips:
-            frame.right(
-                trip_right, y, *_round_trip(scene, node, peer, traffic.get(peer.name), wide=wide)
+            frame.text_right(
+                trip_right, y, *_rtt_cell(scene, node, peer, traffic.get(peer.name), wide=wide)
             )
         text, role = _peer_state_cell(scene, peer, node)
         if not is_live(peer, scene.now):
             text, role = f"{SETS[scene.glyphs].silent} no report", "faint"
         frame.text(back_x, y, text if wide else text[0], role)
-        frame.hit(inner.x, y, inner.width, 1, peer.name)
+        frame.add_hitbox(inner.x, y, inner.width, 1, peer.name)
     if len(shown) < len(peers) and inner.height >= 2:
         more = f"… {counted(len(peers) - len(shown), 'more peer')}"
         frame.text(inner.x, inner.bottom - 1, fit(more, inner.width), "muted")
 
 
-def _is_alive(observer: NodeView, peer: NodeView) -> bool:
+def _considers_alive(observer: NodeView, peer: NodeView) -> bool:
     belief = observer.beliefs.get(peer.name)
     return belief is not None and belief.state is MemberState.ALIVE
 
@@ -96,12 +98,12 @@ def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> Styled
     return f"{symbol} {belief.state.name.lower()}", role
 
 
-def _round_trip(
+def _rtt_cell(
     scene: Scene, node: NodeView, peer: NodeView, traffic: LinkTraffic | None, *, wide: bool
 ) -> StyledSpan:
     if traffic is not None and traffic.lost * 2 > traffic.sent:
         return f"{traffic.lost} lost", "bad"
-    if _is_alive(node, peer):
+    if _considers_alive(node, peer):
         if peer.name in node.round_trips:
             about = "~" if has_estimated_round_trips(node) and not wide else ""
             return f"{about}{node.round_trips[peer.name] / 1000:.1f} ms", ""

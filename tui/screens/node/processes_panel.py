@@ -11,7 +11,7 @@ from cluster.values.snapshot import ProcessRow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.screens.panels.parts import MAILBOX_LONG
-from tui.view.format import short_number, size
+from tui.view.format import format_bytes, short_number
 
 PROCESSES_HEIGHT_MIN: Final = 9
 _RANKINGS: Final[tuple[tuple[str, Callable[[ProcessRow], int]], ...]] = (
@@ -35,7 +35,7 @@ def paint_processes_panel(frame: Frame, box: Box, processes: tuple[ProcessRow, .
     for column, heading in enumerate(headings):
         frame.text(x + column * width, y, heading, "muted")
     for offset, heading in ((23, "mailbox"), (14, "memory"), (0, "reductions/s")):
-        frame.right(inner.right - offset, y, heading, "muted")
+        frame.text_right(inner.right - offset, y, heading, "muted")
     y += 1
     for ranking, figure in _RANKINGS:
         leaders = sorted(filter(figure, processes), key=figure, reverse=True)[:rows_each]
@@ -47,9 +47,9 @@ def paint_processes_panel(frame: Frame, box: Box, processes: tuple[ProcessRow, .
             cells = (row.name or row.initial_call or row.process, row.initial_call, row.now)
             for column, cell in enumerate(cells[: len(headings)]):
                 frame.text(x + column * width, y, fit(cell, width - 2))
-            frame.right(
+            frame.text_right(
                 inner.right - 23, y, f"{row.queue:,}", "warn" if row.queue >= MAILBOX_LONG else ""
             )
-            frame.right(inner.right - 14, y, size(row.memory))
-            frame.right(inner.right, y, short_number(row.reductions))
+            frame.text_right(inner.right - 14, y, format_bytes(row.memory))
+            frame.text_right(inner.right, y, short_number(row.reductions))
             y += 1

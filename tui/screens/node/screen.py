@@ -12,28 +12,28 @@ from msgspec.structs import replace
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, RemainingBox, fit, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.node.data_panel import (
     Field,
-    data_fields,
-    data_summary,
-    engine_fields,
     failure_detector_fields,
     paint_fields_panel,
+    storage_fields,
+    storage_summary,
+    system_specific_fields,
     wrap_fields,
 )
 from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
 from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
-from tui.screens.panels.event_list import paint_rows, user_injects_faults
+from tui.screens.panels.event_list import can_user_inject_faults, paint_event_rows
 from tui.screens.panels.wrapping import wrap_items
-from tui.status.details.node_detail import node_sentence
+from tui.status.details.node_detail import summarize_node
 from tui.status.state.agreement import is_live
-from tui.status.state.system import engine_info, reports
+from tui.status.state.system import engine_info, reports_metric
 from tui.status.text.event_rows import merge_lines
 from tui.view.format import age
 from tui.view.model import EventLine, NodeView
@@ -45,15 +45,15 @@ _EVENTS_HEIGHT_MIN: Final = 4
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
-    name, box = subject(scene), body_box(width, height)
+    name, box = displayed_node(scene), body_box(width, height)
     if name is None:
         paint_chrome(frame, scene, "node")
         paint_fields_panel(frame, box, "Node", [Field("", "No node has reported yet.", "faint")])
         return frame
     # A node that has never responded doesn't know which system it belongs to.
     node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
-    paint_chrome(frame, scene, "node", name, node_sentence(scene.view, name, scene.now))
-    box = _paint_identity(frame, scene, box, node)
+    paint_chrome(frame, scene, "node", name, summarize_node(scene.view, name, scene.now))
+    box = _paint_address_panel(frame, scene, box, node)
     if node.processes:
         box, processes = box.split_bottom(
             max(PROCESSES_HEIGHT_MIN - 2 * (width < _WIDE), box.height // 3)
@@ -66,7 +66,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def subject(scene: Scene) -> NodeId | None:
+def displayed_node(scene: Scene) -> NodeId | None:
     """Return the selected node, or otherwise the first node."""
     if scene.selected in scene.view.nodes:
         return scene.selected
@@ -79,17 +79,17 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     chart_rows = max(1, min(3, (left.height - 9) // max(1, charts)))
     metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
     paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
-    details = wrap_fields(engine_fields(node), right.width - 4)
-    data = data_fields(scene, node, right.width - 4)
+    details = wrap_fields(system_specific_fields(node), right.width - 4)
+    data = storage_fields(scene, node, right.width - 4)
     settings = failure_detector_fields(scene)
     peer_rows = max(4, len(scene.view.nodes) + 2)
     # Details that don't fit below the peers continue in the rows that the events don't need.
     room = right.height - min(7, peer_rows) - 2 - (len(data) + 2) * bool(data)
     if len(details) > room > 0:
         count = sum(bool(field.label) for field in details[: room + 1]) - 1
-        details = wrap_fields(engine_fields(node)[:count], right.width - 4)
-        events = _paint_more_details(frame, events, engine_fields(node)[count:])
-    events = _paint_ring_shares(frame, scene, events, node)
+        details = wrap_fields(system_specific_fields(node)[:count], right.width - 4)
+        events = _paint_overflow_fields(frame, events, system_specific_fields(node)[count:])
+    events = _paint_ring_ownership(frame, scene, events, node)
     _paint_events(frame, scene, events, node)
     sections = {"Details": details, "Data": data, "Failure detector": settings}
     panels = [(title, fields) for title, fields in sections.items() if fields]
@@ -107,16 +107,16 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
 
 
 def _paint_narrow_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
-    details = engine_fields(node)
+    details = system_specific_fields(node)
     rows = max(len(reported_metrics(scene, node)) + len(details), min(8, len(scene.view.nodes))) + 2
     top, events = box.split_top(rows if box.height - rows >= _EVENTS_HEIGHT_MIN else box.height)
     metrics, peers = top.split_left(top.width - 33 if top.width >= 70 else top.width)
     paint_metrics_panel(frame, scene, metrics, node, details=details)
     paint_peers_panel(frame, scene, peers, node)
-    _paint_events(frame, scene, _paint_ring_shares(frame, scene, events, node), node)
+    _paint_events(frame, scene, _paint_ring_ownership(frame, scene, events, node), node)
 
 
-def _paint_more_details(frame: Frame, box: Box, fields: list[Field]) -> Box:
+def _paint_overflow_fields(frame: Frame, box: Box, fields: list[Field]) -> RemainingBox:
     """Draw the details that have no room elsewhere, and return the area that remains."""
     fields = wrap_fields(fields, box.width - 4)
     rows = len(fields) + 2
@@ -125,7 +125,7 @@ def _paint_more_details(frame: Frame, box: Box, fields: list[Field]) -> Box:
     return rest
 
 
-def _paint_ring_shares(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
+def _paint_ring_ownership(frame: Frame, scene: Scene, box: Box, node: NodeView) -> RemainingBox:
     """Draw the node's share of each named ring, and return the area that remains for its events."""
     rings = scene.view.observed.rings
     rows = min(len(rings) + 3, box.height - _EVENTS_HEIGHT_MIN)
@@ -136,15 +136,15 @@ def _paint_ring_shares(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     return rest
 
 
-def _paint_identity(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
+def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> RemainingBox:
     """Draw the panel with the node's addresses, and return the area below it."""
 
     def field_width(field: Field) -> int:
         return len(field.label) + 1 + text_width(field.value)
 
-    lines = wrap_items(_addresses(node), field_width, box.width - 4, gap=3)
+    lines = wrap_items(_address_fields(node), field_width, box.width - 4, gap=3)
     if box.width < _WIDE:
-        lines += wrap_items(data_summary(scene, node), field_width, box.width - 4, gap=3)[:2]
+        lines += wrap_items(storage_summary(scene, node), field_width, box.width - 4, gap=3)[:2]
     panel, below = box.split_top(len(lines) + 2)
     details = _uptime_and_health_labels(scene, node)
     address = "HTTP address" if node.telling is None else "address"
@@ -165,7 +165,7 @@ def _paint_identity(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box
     return below
 
 
-def _addresses(node: NodeView) -> list[Field]:
+def _address_fields(node: NodeView) -> list[Field]:
     if node.telling is None:
         return [
             Field(
@@ -184,7 +184,7 @@ def _addresses(node: NodeView) -> list[Field]:
 
 def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     parts: list[str] = []
-    if node.started_at and is_live(node, scene.now) and reports(scene.view, "uptime"):
+    if node.started_at and is_live(node, scene.now) and reports_metric(scene.view, "uptime"):
         parts.append(f"uptime {age(scene.now - node.started_at)}")
     if node.telling is None:
         parts.append(f"incarnation {node.incarnation}")
@@ -197,7 +197,7 @@ def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     return parts
 
 
-def node_lines(scene: Scene, name: NodeId) -> list[EventLine]:
+def node_events(scene: Scene, name: NodeId) -> list[EventLine]:
     """Return the events that a node reported or that are about it, oldest first."""
     return [
         line
@@ -211,8 +211,10 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     if inner.height < 1:
         return
     rows = merge_lines(
-        node_lines(scene, node.name), scene.view.nodes, by_user=user_injects_faults(scene)
+        node_events(scene, node.name),
+        scene.view.nodes,
+        faults_by_user=can_user_inject_faults(scene),
     )
-    paint_rows(frame, scene, inner, rows[-inner.height :])
+    paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:
         frame.text(inner.x, inner.y, fit("No events yet.", inner.width), "faint")

@@ -6,7 +6,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.events.screen import paint_events_panel
-from tui.screens.node.data_panel import engine_fields
+from tui.screens.node.data_panel import system_specific_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
 from tui.screens.panels.parts import filtered_nodes, names_around_selection, node_name_colour
@@ -47,15 +47,17 @@ def _paint_node_statistics(frame: Frame, scene: Scene, box: Box) -> None:
         return
     nodes, states = [scene.view.nodes[name] for name in names], node_states(scene.view, scene.now)
     labels = node_labels(tuple(scene.view.nodes), max(6, inner.width // 5))
-    figures = [{field.label: field.value for field in engine_fields(node)} for node in nodes]
+    figures = [
+        {field.label: field.value for field in system_specific_fields(node)} for node in nodes
+    ]
     roles = ["" if is_live(node, scene.now) else "faint" for node in nodes]
     paint_table(frame, inner, [
         Column("node", [(labels[n], node_name_colour(scene, n)) for n in names]),
-        Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].label}", states[n].role) for n in names]),
+        Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].label}", states[n].theme_role) for n in names]),
         *(
             Column(label, [(row.get(label, ""), role) for row, role in zip(figures, roles, strict=True)])
             for label in dict.fromkeys(label for row in figures for label in row)
         ),
-    ], shrink=False)  # fmt: skip
+    ], shrink_first_column=False)  # fmt: skip
     for y, name in enumerate(names, inner.y + 1):
-        frame.hit(inner.x, y, inner.width, 1, name)
+        frame.add_hitbox(inner.x, y, inner.width, 1, name)

@@ -22,33 +22,33 @@ from tui.draw.cluster_drawing import (
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
-from tui.draw.ring_band import Arc, Segment, legend_swatch, mark_boxes
+from tui.draw.ring_band import Arc, Segment, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     SELECTED_MARK,
-    drawing_sides,
-    legend,
+    arcs_and_is_highlighted,
+    diagram_legend,
+    diagram_node_labels,
+    needs_monochrome,
     node_boxes,
+    nodes_by_netsplit_side,
     paint_border,
-    paint_picture,
+    paint_cluster_diagram,
     paint_ring_panel,
-    partition_arcs,
-    picture_labels,
-    summarise,
-    uses_shapes,
+    summarise_cluster,
 )
-from tui.screens.panels.ring_state import node_labels, owner_marks, ring_state, shorten
+from tui.screens.panels.ring_state import node_initials, node_labels, ring_state, shorten
 from tui.status.state.observed import (
     NOT_INSPECTED,
     KeyPlacement,
     RingAvailability,
     agreement_text,
-    count_of,
+    format_count,
     format_range,
-    key_problem,
+    invalid_key_reason,
     out_of_service_nodes,
     percent,
     place_key,
@@ -57,10 +57,10 @@ from tui.status.state.observed import (
     range_severity,
     ring_availability,
     ring_name,
-    shown_ring,
+    ring_to_display,
 )
 from tui.status.state.placement import Health
-from tui.view.format import capitalized, short_number, size
+from tui.view.format import capitalized, format_bytes, short_number
 from tui.view.ring_ranges import (
     owners_of,
     ownership_fractions,
@@ -84,26 +84,30 @@ def paint_cluster_panel(
 
     If the cluster reports a named ring or traffic between its nodes, the diagram includes them.
     """
-    ring = shown_ring(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.ring)
     if ring is not None:
-        paint_named_ring(frame, scene, box, ring, tab, _arrows(scene))
+        paint_named_ring(frame, scene, box, ring, tab, _busiest_link_arrows(scene))
     elif scene.view.observed.links:
-        summary, arrows = summarise(scene), _arrows(scene)
+        summary, arrows = summarise_cluster(scene), _busiest_link_arrows(scene)
         paint_border(
-            frame, box, summary, _arrow_legend(arrows) + legend(scene, summary, None, box), tab
+            frame,
+            box,
+            summary,
+            _arrow_legend(arrows) + diagram_legend(scene, summary, None, box),
+            tab,
         )
-        paint_picture(frame, scene, box.inset(1, 1), summary, None, arrows=arrows)
+        paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, None, arrows=arrows)
     else:
         paint_ring_panel(frame, scene, box, tab)
 
 
-def is_picture_informative(scene: Scene) -> bool:
+def is_diagram_worth_showing(scene: Scene) -> bool:
     """Return whether the cluster picture shows more than a list of the nodes would.
 
     A named ring doesn't if it has one colour, no sides, and no visible ranges with different owners.
     Nodes without a ring or traffic don't if they have lost their quorum, because no lines connect them.
     """
-    ring = shown_ring(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.ring)
     if ring is None and not any(each.subcode == "no-majority" for each in scene.view.troubles):
         return True
     if ring_state(scene).membership.network_groups:
@@ -111,14 +115,14 @@ def is_picture_informative(scene: Scene) -> bool:
     if ring is None:
         return ring_state(scene).has_ring or bool(scene.view.observed.links)
     layout = ring.layout
-    ranges = range(len(_range_circle_fractions(layout)))
+    ranges = range(len(_range_start_and_end_angles(layout)))
     if len({frozenset(owners_of(layout, index)) for index in ranges}) > 1:
         return True
-    state = shown_availability(scene, layout)
-    return state.is_known and len(set(part_health(layout, state.live, PARTS))) > 1
+    state = current_availability(scene, layout)
+    return state.is_known and len(set(health_per_arc(layout, state.live, PARTS))) > 1
 
 
-def _arrows(scene: Scene) -> tuple[Arrow, ...]:
+def _busiest_link_arrows(scene: Scene) -> tuple[Arrow, ...]:
     """Return arrows for the busiest links, or for the links of the selected node."""
     links = [
         link
@@ -130,11 +134,11 @@ def _arrows(scene: Scene) -> tuple[Arrow, ...]:
     arrows: dict[frozenset[NodeId], Arrow] = {}
     for link in links:
         if link.queued_bytes > 0:
-            label, role = f"{size(link.queued_bytes)} queued", "warn"
+            label, role = f"{format_bytes(link.queued_bytes)} queued", "warn"
         elif link.messages_per_s > 0:
             label, role = f"{short_number(link.messages_per_s)}/s", "accent"
         else:
-            label, role = f"{size(link.bytes_per_s)}/s", "accent"
+            label, role = f"{format_bytes(link.bytes_per_s)}/s", "accent"
         pair = frozenset((link.source, link.target))
         arrows.setdefault(pair, Arrow(link.source, link.target, label, role))
     return tuple(arrows.values())[:_ARROWS_MAX]
@@ -144,7 +148,7 @@ def _arrow_legend(arrows: tuple[Arrow, ...]) -> list[StyledText]:
     return [[("▶", "accent"), (" busiest links", "muted")]] if arrows else []
 
 
-def marked_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
+def highlighted_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
     """Return the placement of the range to highlight on the ring.
 
     This is the range selected on the Ring tab. If no range is selected, it is the range that
@@ -156,41 +160,45 @@ def marked_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
         middle = last - (last - first) % ring_size(layout) // 2
         return KeyPlacement(middle, index, owners_of(layout, index))
     key = scene.followed_key
-    return place_key(layout, key) if key and not key_problem(scene.view, layout, key) else None
+    return (
+        place_key(layout, key) if key and not invalid_key_reason(scene.view, layout, key) else None
+    )
 
 
 @lru_cache(maxsize=32)
-def part_health(layout: RingLayout, live: tuple[int, ...], parts: int) -> tuple[Health, ...]:
+def health_per_arc(
+    layout: RingLayout, live_owner_counts: tuple[int, ...], arc_count: int
+) -> tuple[Health, ...]:
     """Divide the ring into equal parts, and return the health of the worst range in each."""
-    health, positions = [Health.FULL] * parts, ring_size(layout)
-    for index, count in enumerate(live):
+    health, positions = [Health.FULL] * arc_count, ring_size(layout)
+    for index, count in enumerate(live_owner_counts):
         if level := range_severity(layout, index, count):
             first, last = (bound - layout.lowest for bound in range_bounds(layout, index))
             last += positions * (last < first)
-            for part in range(first * parts // positions, last * parts // positions + 1):
-                health[part % parts] = max(health[part % parts], Health(level))
+            for part in range(first * arc_count // positions, last * arc_count // positions + 1):
+                health[part % arc_count] = max(health[part % arc_count], Health(level))
     return tuple(health)
 
 
-def shown_availability(scene: Scene, layout: RingLayout) -> RingAvailability:
+def current_availability(scene: Scene, layout: RingLayout) -> RingAvailability:
     """Return the availability of a ring. In a split, selecting a node selects its side."""
     return ring_availability(scene.view, scene.now, layout, scene.selected)
 
 
-def short_list(scene: Scene, names: Sequence[NodeId], separator: str = " ") -> str:
+def join_short_names(scene: Scene, names: Sequence[NodeId], separator: str = " ") -> str:
     """Join the shortest labels of some nodes, for a diagram or a table."""
     labels = node_labels(tuple(dict.fromkeys((*scene.view.nodes, *names))), 6)
     return separator.join(labels[name] for name in names)
 
 
-def split_side_label(scene: Scene, side: tuple[NodeId, ...]) -> str:
+def netsplit_side_label(scene: Scene, side: tuple[NodeId, ...]) -> str:
     """Return a phrase such as "via c3, c4" for one side of a split, or "" for no side."""
     if len(side) > 3:
         return f"via {len(side)} nodes"
-    return f"via {short_list(scene, side, ', ')}" if side else ""
+    return f"via {join_short_names(scene, side, ', ')}" if side else ""
 
 
-def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> StyledVariants:
+def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability) -> StyledVariants:
     """Return the status texts of a ring, longest first, and their colour role.
 
     The texts describe the ring's most severe problem. If there is no problem, they report that the
@@ -201,13 +209,13 @@ def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> St
         return [f"no {plural(terms.range)}"], "warn"
     if not state.is_known:
         return [NOT_INSPECTED], "muted"
-    side = split_side_label(scene, state.side)
+    side = netsplit_side_label(scene, state.side)
     if state.critical.ranges:
         share = f"{glyphs.dead} {percent(state.critical.fraction)}"
         is_unserved = state.unserved.ranges == state.critical.ranges
         text = f"{share} unavailable" if is_unserved else f"{share} below {terms.quorum}"
         return [f"{text} {side}".rstrip(), f"{share} {side}" if side else text, share], "bad"
-    if not ring.agreed:
+    if not ring.all_nodes_agree:
         return [f"{glyphs.differs} {agreement_text(ring)}", f"{glyphs.differs} differs"], "warn"
     if state.degraded.ranges:
         share = f"{glyphs.suspect} {percent(state.degraded.fraction)}"
@@ -226,19 +234,19 @@ def paint_named_ring(
 ) -> None:
     """Draw a named ring in a panel. Each node shows the share of the ring that it owns."""
     layout = ring.layout
-    state = shown_availability(scene, layout)
-    status, role = ring_status(scene, ring, state)
+    state = current_availability(scene, layout)
+    status, role = ring_status_label(scene, ring, state)
     room = box.width - len(status[-1]) - 13
     more = f" +{ring.count - 1:,}" if ring.count > 1 else ""
     name = fit(ring_name(scene.view, ring, scene.ring), max(4, room - len(more))) + more
     kind = capitalized(layout.terms.ring)
     title = first_fitting([f"{kind} {name}"], box.width - len(status[0]) - 11) or name
-    subtitle = count_of(len(layout.ends), layout.terms.range)
+    subtitle = format_count(len(layout.ends), layout.terms.range)
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
         subtitle = ""
     inner, entries = box.inset(1, 1), _ring_legend(scene, ring, state)
-    segments, note = _segments(layout, scene.selected)
-    entries += [note] * bool(mark_boxes(inner.width, inner.height, segments))
+    segments, note = _ring_segments_and_legend(layout, scene.selected)
+    entries += [note] * bool(segment_label_boxes(inner.width, inner.height, segments))
     entries += [*_arrow_legend(arrows), [("%", "title"), (" owned", "muted")]]
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
@@ -255,9 +263,9 @@ def _build_ring_drawing(
     arrows: tuple[Arrow, ...],
 ) -> ClusterDiagram:
     nodes, owned = ring_state(scene), ownership_fractions(layout)
-    marked = marked_range(scene, layout)
-    labels = picture_labels(scene, box)
-    boxes = node_boxes(scene, nodes, labels, None, numbered=False)
+    marked = highlighted_range(scene, layout)
+    labels = diagram_node_labels(scene, box)
+    boxes = node_boxes(scene, nodes, labels, None, number_replicas=False)
     idle = out_of_service_nodes(scene.view)
 
     def annotate_node_box(node: NodeBox) -> NodeBox:
@@ -269,8 +277,10 @@ def _build_ring_drawing(
             node = node._replace(tags=(NodeBadge(KEY_MARK, (layout.terms.replica,), "accent"),))
         return node
 
-    lit = _owned_parts(layout, scene.selected) if scene.selected in owned else None
-    arcs, _ = partition_arcs(part_health(layout, state.live, PARTS), lit, uses_shapes(scene))
+    lit = _owned_arc_indexes(layout, scene.selected) if scene.selected in owned else None
+    arcs, _ = arcs_and_is_highlighted(
+        health_per_arc(layout, state.live, PARTS), lit, needs_monochrome(scene)
+    )
     if not state.is_known:
         arcs = (Arc("muted"),) * PARTS
     pin = None
@@ -282,14 +292,15 @@ def _build_ring_drawing(
         pin = RingMarker(turn, texts)
     return ClusterDiagram(
         sides=tuple(
-            tuple(annotate_node_box(boxes[n]) for n in side) for side in drawing_sides(nodes)
+            tuple(annotate_node_box(boxes[n]) for n in side)
+            for side in nodes_by_netsplit_side(nodes)
         ),
         arcs=arcs if layout.ends else (),
         pin=pin,
         arrows=arrows,
         glyphs=scene.glyphs,
         colour=scene.colour,
-        segments=_segments(layout, scene.selected)[0],
+        segments=_ring_segments_and_legend(layout, scene.selected)[0],
     )
 
 
@@ -299,7 +310,7 @@ def range_label(layout: RingLayout, index: int) -> str:
 
 
 @lru_cache(maxsize=8)
-def _range_circle_fractions(layout: RingLayout) -> tuple[tuple[float, float], ...]:
+def _range_start_and_end_angles(layout: RingLayout) -> tuple[tuple[float, float], ...]:
     """Return the start and the end of each range, as fractions of the full circle.
 
     The result is empty if there are too many ranges to tell apart.
@@ -312,14 +323,18 @@ def _range_circle_fractions(layout: RingLayout) -> tuple[tuple[float, float], ..
 
 
 @lru_cache(maxsize=8)
-def _segments(
+def _ring_segments_and_legend(
     layout: RingLayout, selected: NodeId | None
 ) -> tuple[tuple[Segment, ...], StyledText]:
     """Return a segment for each range of a ring with few ranges, and the legend entry for the marks.
     The marks name all owners of a range, or only the first if there would be too many. A range
     that is too short for a mark has none.
     """
-    turns, marks, terms = _range_circle_fractions(layout), owner_marks(layout.members), layout.terms
+    turns, marks, terms = (
+        _range_start_and_end_angles(layout),
+        node_initials(layout.members),
+        layout.terms,
+    )
     count = layout.replicas if len(turns) * layout.replicas <= _OWNER_MARKS_MAX else 1
     segments: list[Segment] = []
     note: StyledText = []
@@ -334,9 +349,9 @@ def _segments(
 
 
 @lru_cache(maxsize=8)
-def _owned_parts(layout: RingLayout, name: NodeId | None) -> frozenset[int]:
+def _owned_arc_indexes(layout: RingLayout, owner: NodeId | None) -> frozenset[int]:
     samples = enumerate(sample_range_indexes(layout, PARTS))
-    return frozenset(part for part, index in samples if name in owners_of(layout, index))
+    return frozenset(part for part, index in samples if owner in owners_of(layout, index))
 
 
 def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
@@ -344,7 +359,7 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
     entries: list[StyledText] = []
     if scene.ring and not any(scene.ring in each.names for each in rings):
         entries.append([(f"{shorten(scene.ring, 16)} is gone", "warn")])
-    if not ring.agreed and state.critical.ranges:
+    if not ring.all_nodes_agree and state.critical.ranges:
         entries.append([(f"{SETS[scene.glyphs].differs} {agreement_text(ring)}", "warn")])
     if len(rings) > 1:
         key = [("v ", "accent")] if scene.takes_keys else []
@@ -352,8 +367,8 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
     if not state.is_known:
         return [*entries, [("last known layout", "muted")]]
     if state.side:
-        entries.append([(f"for requests {split_side_label(scene, state.side)}", "warn")])
-    arcs, _ = partition_arcs(tuple(Health), None, uses_shapes(scene))
+        entries.append([(f"for requests {netsplit_side_label(scene, state.side)}", "warn")])
+    arcs, _ = arcs_and_is_highlighted(tuple(Health), None, needs_monochrome(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
     texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)
     levels = list(zip(arcs, (state.full, state.degraded, state.critical), texts, strict=True))

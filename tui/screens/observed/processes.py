@@ -5,14 +5,19 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from cluster.values.members import natural_order
+from cluster.values.members import natural_sort_key
 from cluster.values.observed import NamedProcess
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, muted_legend, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.table import Column, paint_table
-from tui.screens.panels.parts import hidden, matches_filter, node_name_colour, visible_names
+from tui.screens.panels.parts import (
+    hidden_rows_text,
+    matches_filter,
+    node_name_colour,
+    visible_names,
+)
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import ProcessList, list_named_processes
 from tui.status.state.system import has_left
@@ -25,11 +30,11 @@ def paint_processes_screen(frame: Frame, scene: Scene, body: Box) -> None:
     listing = list_named_processes(scene.view, scene.now)
     rows = min(len(scene.view.nodes), _COUNT_ROWS_MAX, body.height // 3 - 1) + 3
     counts, table = body.split_top(rows if body.height >= 14 else 0)
-    _paint_counts(frame, scene, counts, listing)
+    _paint_counts_per_node(frame, scene, counts, listing)
     _paint_process_list(frame, scene, table, listing)
 
 
-def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
+def _paint_counts_per_node(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
     observed = scene.view.observed
     partial = observed.process_total > len(observed.processes)
     subtitle = f"of the {len(observed.processes):,} listed" if partial else ""
@@ -38,7 +43,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) 
         p.node for p in processes.processes if (p.registry, p.name) in processes.duplicates
     )
     members = (name for name in scene.view.nodes if not has_left(scene.view, name))
-    everyone = sorted({*members, *counts}, key=natural_order)
+    everyone = sorted({*members, *counts}, key=natural_sort_key)
     rows = box.height - 3
     names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))
     more = [[(counted(len(everyone) - len(names), "more node"), "muted")]]
@@ -56,7 +61,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) 
         frame.text(
             x, y, SETS[scene.glyphs].bar * cells, "bad" if name in processes.stale else "band"
         )
-        frame.hit(inner.x, y, inner.width, 1, name)
+        frame.add_hitbox(inner.x, y, inner.width, 1, name)
 
 
 def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
@@ -74,7 +79,7 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     frame.scroll_max = max(0, len(matching) - rows)
     start = min(scene.scroll, frame.scroll_max)
     shown = matching[start : start + rows]
-    notes = [hidden(len(matching), len(processes.processes))]
+    notes = [hidden_rows_text(len(matching), len(processes.processes))]
     if frame.scroll_max:
         keys = ", PgUp PgDn scroll" if scene.takes_keys else ""
         notes.append(f"{start + 1:,}-{start + len(shown):,} of {len(matching):,}{keys}")

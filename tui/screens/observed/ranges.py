@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
-from tui.draw.frame import Frame, StyledSpan
+from tui.draw.frame import ColourRole, Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import (
-    marked_range,
-    short_list,
-    shown_availability,
-    split_side_label,
+    current_availability,
+    highlighted_range,
+    join_short_names,
+    netsplit_side_label,
 )
 from tui.screens.observed.table import Column, paint_table
 from tui.status.state.observed import (
@@ -34,22 +34,22 @@ from tui.view.ring_ranges import (
 )
 
 
-def range_role(layout: RingLayout, index: int, live_owners: int) -> str:
-    """Return the colour role of a range that has `live_owners` owners up."""
-    return ("good", "warn", "bad")[range_severity(layout, index, live_owners)]
+def range_colour(layout: RingLayout, range_index: int, live_owner_count: int) -> ColourRole:
+    """Return the colour role of a range that has `live_owner_count` owners up."""
+    return ("good", "warn", "bad")[range_severity(layout, range_index, live_owner_count)]
 
 
 def owners_text(scene: Scene, owners: tuple[NodeId, ...], down: frozenset[NodeId]) -> str:
     """List the owners of a range, with a cross before each owner that is down."""
     cross = SETS[scene.glyphs].dead
-    return "  ".join(cross * (n in down) + short_list(scene, [n]) for n in owners) or "none"
+    return "  ".join(cross * (n in down) + join_short_names(scene, [n]) for n in owners) or "none"
 
 
 def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
     """Draw one row per range. If not all ranges fit, start at the marked or the worst range."""
     if box.height < 4:
         return
-    state, marked = shown_availability(scene, layout), marked_range(scene, layout)
+    state, marked = current_availability(scene, layout), highlighted_range(scene, layout)
     count, rows, terms = len(layout.ends), box.height - 3, layout.terms
     focus = (
         marked.range if marked is not None else state.live.index(min(state.live)) if count else 0
@@ -60,7 +60,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         frame,
         box,
         capitalized(plural(terms.range)),
-        status=[split_side_label(scene, state.side)],
+        status=[netsplit_side_label(scene, state.side)],
         legend=[[(f"{count - len(shown):,} more", "muted")]] * (len(shown) < count),
     )
     lengths = range_lengths(layout)
@@ -73,7 +73,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
 
     def live_owners_cell(index: int) -> StyledSpan:
         live = state.live[index]
-        cell = f"{live} of {len(layout.owners[index])}", range_role(layout, index, live)
+        cell = f"{live} of {len(layout.owners[index])}", range_colour(layout, index, live)
         return cell if state.is_known else ("?", "muted")
 
     columns = [
@@ -83,7 +83,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         Column("share", [(percent(lengths[i] / ring_size(layout), 1), "muted") for i in shown], True),
     ]  # fmt: skip
     if shown:
-        paint_table(frame, inner, columns, shrink=False)
+        paint_table(frame, inner, columns, shrink_first_column=False)
 
 
 def paint_node_rings_panel(frame: Frame, scene: Scene, box: Box, name: NodeId) -> None:

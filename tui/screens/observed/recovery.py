@@ -15,7 +15,7 @@ from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
-from tui.status.state.observed import stage_progress
+from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 
@@ -28,13 +28,15 @@ _SIDE_BY_SIDE: Final = 100
 _SAME_TIME_US: Final = 500_000
 
 
-def shown_recovery(scene: Scene, incident: Incident | None, *, recent: bool) -> NodeRecovery | None:
+def find_recovery(
+    scene: Scene, incident: Incident | None, *, recent_only: bool
+) -> NodeRecovery | None:
     """Return the recovery that belongs to an incident, or None if there is no matching recovery.
 
-    If `incident` is None, return the latest recovery. In that case, `recent` limits the search to
+    If `incident` is None, return the latest recovery. In that case, `recent_only` limits the search to
     recoveries that are in progress or have ended recently.
     """
-    if recent and incident is None and is_total_outage(scene):
+    if recent_only and incident is None and is_total_outage(scene):
         return None
     for recovery in reversed(scene.view.observed.recoveries):
         stages = recovery.stages
@@ -43,12 +45,12 @@ def shown_recovery(scene: Scene, incident: Incident | None, *, recent: bool) -> 
         if incident is not None:
             if recovery.subject == incident.subject and (is_open or latest >= incident.began):
                 return recovery
-        elif not recent or is_open or scene.now - latest < RECENT_US:
+        elif not recent_only or is_open or scene.now - latest < RECENT_US:
             return recovery
     return None
 
 
-def merged_stages(
+def merge_stages(
     stages: list[IncidentStage], recovery: NodeRecovery
 ) -> list[IncidentStage | RecoveryStage]:
     """Merge the stages of an incident with the stages that were measured on an external system.
@@ -88,7 +90,9 @@ def paint_measured_recovery(frame: Frame, scene: Scene, box: Box, recovery: Node
     """
     if not recovery.moves:
         width = max(1, box.width - 4)
-        details = (wrap(text, width, break_on_hyphens=False) for text, _ in _details(recovery))
+        details = (
+            wrap(text, width, break_on_hyphens=False) for text, _ in _stage_descriptions(recovery)
+        )
         rows = len(recovery.stages) + 4 + sum(map(len, details))
         stages, events = box.split_top(rows if box.height >= rows + 4 else box.height)
         _paint_stages(frame, scene, stages, recovery)
@@ -109,12 +113,12 @@ def _paint_stages(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) 
     paint_table(frame, inner, [
         Column("  stage", [(f"{stage_state_symbol(scene, s):1} {s.label}", ROLES[s.state]) for s in stages]),
         Column("time", [(automatic.get(s.state) or format_stage_duration(scene, s), "") for s in stages]),
-        Column("amount", [(stage_progress(stage), "") for stage in stages]),
+        Column("amount", [(stage_progress_text(stage), "") for stage in stages]),
     ])  # fmt: skip
-    paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], _details(recovery))
+    paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], _stage_descriptions(recovery))
 
 
-def _details(recovery: NodeRecovery) -> list[StyledSpan]:
+def _stage_descriptions(recovery: NodeRecovery) -> list[StyledSpan]:
     """Return the description of each stage, with the finished stages last."""
     by_urgency = sorted(recovery.stages, key=lambda stage: stage.state == "done")
     return [(f"{stage.label}: {stage.detail}", "muted") for stage in by_urgency if stage.detail]

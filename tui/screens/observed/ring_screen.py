@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import (
-    marked_range,
+    current_availability,
+    highlighted_range,
+    netsplit_side_label,
     paint_named_ring,
     range_label,
-    ring_status,
-    shown_availability,
-    split_side_label,
+    ring_status_label,
 )
-from tui.screens.observed.ranges import paint_ranges_panel, range_role
+from tui.screens.observed.ranges import paint_ranges_panel, range_colour
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture import DRAWING_MIN
 from tui.screens.panels.parts import names_around_selection, node_name_colour
@@ -28,10 +28,10 @@ from tui.status.state.observed import (
     NOT_INSPECTED,
     RingAvailability,
     agreement_text,
-    count_of,
+    format_count,
     format_position,
     format_range,
-    key_problem,
+    invalid_key_reason,
     out_of_service_nodes,
     percent,
     plural,
@@ -40,7 +40,7 @@ from tui.status.state.observed import (
 from tui.view.format import capitalized, counted, joined
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import (
-    differing_fraction,
+    fraction_with_different_owners,
     owners_of,
     ownership_fractions,
     range_counts_by_node,
@@ -58,7 +58,7 @@ _LIST_ROWS: Final = 6
 
 
 def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> None:
-    owner_rows = len(_members_and_reporters(ring)) + 3
+    owner_rows = len(_nodes_in_or_reporting_ring(ring)) + 3
     top, owners = body.split_bottom(min(owner_rows, max(6, body.height * 2 // 5)))
     if top.height < DRAWING_MIN[1] + 2:
         paint_owners_panel(frame, scene, body, ring)
@@ -74,7 +74,10 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     has_lookup = bool(scene.followed_key) or scene.partition is not None
     if not has_lookup and side.height >= 9:
         lookup, rings = side.split_top(5)
-    notes = [wrap(text, max(1, side.width - 4), break_on_hyphens=False) for text, _ in _notes(ring)]
+    notes = [
+        wrap(text, max(1, side.width - 4), break_on_hyphens=False)
+        for text, _ in _ring_footnotes(ring)
+    ]
     needed += sum(map(len, notes)) + bool(notes)
     rings, ranges = rings.split_top(needed if rings.height >= needed + _LIST_ROWS else rings.height)
     paint_key_lookup(frame, scene, lookup, ring.layout)
@@ -82,13 +85,13 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     paint_ranges_panel(frame, scene, ranges, ring.layout)
 
 
-def _members_and_reporters(ring: ObservedRing) -> list[NodeId]:
+def _nodes_in_or_reporting_ring(ring: ObservedRing) -> list[NodeId]:
     """Return the names of a ring's members and of the nodes that report on the ring.
 
     Nodes that own no ranges are included.
     """
     observers = (name for opinion in ring.opinions for name in opinion.observers)
-    return sorted({*ring.layout.members, *observers, *ring.missing_on}, key=natural_order)
+    return sorted({*ring.layout.members, *observers, *ring.missing_on}, key=natural_sort_key)
 
 
 def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing) -> None:
@@ -97,7 +100,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     Each row shows the exact share of the ring that the member owns, and how the member's view of
     the ring compares with the displayed layout.
     """
-    layout, everyone = ring.layout, _members_and_reporters(ring)
+    layout, everyone = ring.layout, _nodes_in_or_reporting_ring(ring)
     rows = max(1, box.height - 3)
     names = names_around_selection(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
@@ -105,26 +108,26 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         frame,
         box,
         "Ownership",
-        subtitle=f"{count_of(layout.replicas, layout.terms.replica)} of each {layout.terms.range}",
+        subtitle=f"{format_count(layout.replicas, layout.terms.replica)} of each {layout.terms.range}",
         status=[agreement_text(ring)],
-        status_role="good" if ring.agreed else "warn",
+        status_role="good" if ring.all_nodes_agree else "warn",
         legend=[[(f"{hidden:,} more", "muted")]] if hidden else [],
     )
     if not names or inner.height < 2:
         return
     owned, counts = ownership_fractions(layout), range_counts_by_node(layout)
-    state = shown_availability(scene, layout)
+    state = current_availability(scene, layout)
     labels = node_labels(tuple(everyone), max(12, inner.width // 4))
     x = paint_table(frame, inner, [
         Column("member", [(labels[n], node_name_colour(scene, n)) for n in names]),
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
-        Column(f"state {split_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
+        Column(f"state {netsplit_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
         Column("its own ring", [_layout_agreement_cell(scene, ring, name) for name in names]),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
         if name in scene.view.nodes:
-            frame.hit(inner.x, y, inner.width, 1, name)
+            frame.add_hitbox(inner.x, y, inner.width, 1, name)
     if inner.right - x >= _STRIP_MIN and layout.ends:
         strip = Box(x, inner.y, inner.right - x, inner.height)
         _paint_ownership_strip(frame, scene, strip, layout, names)
@@ -151,7 +154,7 @@ def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> St
         return "not reported" if name in scene.view.nodes else "", "faint"
     if opinion is ring.opinions[0]:
         return "same", "muted"
-    fraction = differing_fraction(ring.layout, opinion.layout)
+    fraction = fraction_with_different_owners(ring.layout, opinion.layout)
     what = f"{percent(fraction)} differs" if fraction else "same owners"
     return f"{SETS[scene.glyphs].differs} {what}", "warn"
 
@@ -159,8 +162,8 @@ def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> St
 def _paint_ownership_strip(
     frame: Frame, scene: Scene, box: Box, layout: RingLayout, names: list[NodeId]
 ) -> None:
-    glyphs, marked = SETS[scene.glyphs], marked_range(scene, layout)
-    down = shown_availability(scene, layout).down
+    glyphs, marked = SETS[scene.glyphs], highlighted_range(scene, layout)
+    down = current_availability(scene, layout).down
     endings = ", from the start to the end of the ring", " of the ring", ""
     heading = first_fitting([f"owned parts{ending}" for ending in endings], box.width)
     frame.text(box.x, box.y, heading, "muted")
@@ -183,9 +186,9 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     offer = ["/ find a key", "/ key"] if function is not None and scene.takes_keys else []
     title = first_fitting([f"Where does a {terms.key} live?", "Key"], box.width - 4)
     inner = paint_panel(frame, box, title, status=offer)
-    marked = marked_range(scene, layout)
+    marked = highlighted_range(scene, layout)
     key = scene.followed_key
-    if marked is None and key and (problem := key_problem(scene.view, layout, key)):
+    if marked is None and key and (problem := invalid_key_reason(scene.view, layout, key)):
         key = shorten(key, max(8, inner.width - 2))
         paint_paragraphs(frame, inner, [(f"◆ {key}", "accent"), (f"Invalid: {problem}.", "warn")])
         return
@@ -193,17 +196,17 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
         text = f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
         if function is not None:
             text = f"The {function.label} hash of a {terms.key} selects its {terms.range}."
-        needed = f"{layout.quorum} of {count_of(layout.replicas, terms.replica)}"
+        needed = f"{layout.quorum} of {format_count(layout.replicas, terms.replica)}"
         rule = f"{capitalized(terms.quorum)} needs {needed}." if layout.quorum else ""
         paint_paragraphs(frame, inner, [(text, "muted"), (rule, "muted")])
         return
-    state = shown_availability(scene, layout)
+    state = current_availability(scene, layout)
     share = percent(range_lengths(layout)[marked.range] / ring_size(layout), 1)
     live = state.live[marked.range]
     labels = node_labels((*layout.members,), max(6, inner.width // max(1, layout.replicas) - 8))
     absent = " (unreachable)" if state.side else " (down)"
     owners = ", ".join(labels[n] + absent * (n in state.down) for n in marked.owners) or "none"
-    summary = f"{live} of {len(marked.owners)} up {split_side_label(scene, state.side)}".rstrip()
+    summary = f"{live} of {len(marked.owners)} up {netsplit_side_label(scene, state.side)}".rstrip()
     summary = summary if state.is_known else NOT_INSPECTED
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
     lines: list[StyledSpan] = []
@@ -214,34 +217,36 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     lines += [
         (f"{range_label(layout, marked.range)}, {share} of the ring", ""),
         (f"{plural(terms.replica)}: {owners}", "title"),
-        (summary, range_role(layout, marked.range, live)),
+        (summary, range_colour(layout, marked.range, live)),
         ("" if layout.hex_digits else f"from {format_range(layout, marked.range)}", "muted"),
     ]
     paint_paragraphs(frame, inner, lines)
 
 
-def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) -> None:
-    observed, terms = scene.view.observed, shown.layout.terms
+def _paint_ring_list(frame: Frame, scene: Scene, box: Box, selected: ObservedRing) -> None:
+    observed, terms = scene.view.observed, selected.layout.terms
     rings = observed.rings
     rows = max(1, box.height - 3)
-    start = min(max(0, rings.index(shown) - rows + 1), max(0, len(rings) - rows))
+    start = min(max(0, rings.index(selected) - rows + 1), max(0, len(rings) - rows))
     listed = rings[start : start + rows]
     omitted = observed.ring_total - sum(ring.count for ring in listed)
     inner = paint_panel(
         frame,
         box,
         "Rings",
-        subtitle=count_of(observed.ring_total, terms.ring),
+        subtitle=format_count(observed.ring_total, terms.ring),
         status=["v next ring", "v"] if len(rings) > 1 and scene.takes_keys else [],
         legend=[[(f"{omitted:,} not listed", "muted")]] if omitted else [],
     )
-    states = [ring_status(scene, ring, shown_availability(scene, ring.layout)) for ring in listed]
+    states = [
+        ring_status_label(scene, ring, current_availability(scene, ring.layout)) for ring in listed
+    ]
 
     def ring_name_cell(ring: ObservedRing) -> StyledSpan:
         text = ring_name(scene.view, ring, scene.ring)
         text += f" +{ring.count - 1:,}" if ring.count > 1 else ""
         here = SETS[scene.glyphs].here
-        return (f"{here} {text}", "selection") if ring is shown else (f"  {text}", "")
+        return (f"{here} {text}", "selection") if ring is selected else (f"  {text}", "")
 
     paint_table(frame, inner, [
         Column(f"  {terms.ring}", [ring_name_cell(ring) for ring in listed]),
@@ -249,17 +254,17 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) 
         Column(plural(terms.range), [(f"{len(ring.layout.ends):,}", "") for ring in listed], True),
         Column(plural(terms.replica), [(str(ring.layout.replicas), "") for ring in listed], True),
     ])  # fmt: skip
-    paint_paragraphs(frame, inner.split_top(len(listed) + 2)[1], _notes(shown))
+    paint_paragraphs(frame, inner.split_top(len(listed) + 2)[1], _ring_footnotes(selected))
 
 
-def _notes(ring: ObservedRing) -> list[StyledSpan]:
+def _ring_footnotes(ring: ObservedRing) -> list[StyledSpan]:
     terms, notes = ring.layout.terms, list[StyledSpan]()
     for opinion in ring.opinions[1:]:
-        share = percent(differing_fraction(ring.layout, opinion.layout))
+        share = percent(fraction_with_different_owners(ring.layout, opinion.layout))
         members = counted(len(opinion.layout.members), "member")
         text = f"On {joined(opinion.observers)}, this {terms.ring} has {members}"
         notes.append((f"{text}, and {share} of it has other {plural(terms.replica)}.", "warn"))
     if ring.count > 1:
         names = ", ".join(ring.names[:8]) + (", …" if ring.count > 8 else ".")
-        notes.append((f"{count_of(ring.count, terms.ring)} have this layout: {names}", "muted"))
+        notes.append((f"{format_count(ring.count, terms.ring)} have this layout: {names}", "muted"))
     return notes

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Frame, StyledSpan
+from tui.draw.frame import Frame, NextColumn, StyledSpan
 from tui.draw.panel import Box, fit
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
@@ -26,17 +26,19 @@ class Column(NamedTuple):
         return max(len(self.heading), *(text_width(text) for text, _ in self.cells))
 
 
-def paint_table(frame: Frame, box: Box, columns: Sequence[Column], *, shrink: bool = True) -> int:
+def paint_table(
+    frame: Frame, box: Box, columns: Sequence[Column], *, shrink_first_column: bool = True
+) -> NextColumn:
     """Draw a table with a heading row, and return the x coordinate to the right of the table.
 
-    Columns without any text are omitted. The caller must pass only the rows that fit. If `shrink`
+    Columns without any text are omitted. The caller must pass only the rows that fit. If `shrink_first_column`
     is true, the first column is shortened before other columns are omitted.
     """
     filled = [column for column in columns if any(text for text, _ in column.cells)]
     if not filled or box.height < 2:
         return box.x
     widths = [column.width for column in filled]
-    excess = sum(widths) + _GAP * (len(widths) - 1) - box.width if shrink else 0
+    excess = sum(widths) + _GAP * (len(widths) - 1) - box.width if shrink_first_column else 0
     widths[0] = min(box.width, max(widths[0] - max(0, excess), min(widths[0], _SHRUNK_MIN)))
     x = box.x
     for column, width in zip(filled, widths, strict=True):

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import LinkTraffic
 from tui.draw.frame import ColourRole, Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
+from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
 from tui.screens.panels.parts import node_name_colour
 from tui.screens.panels.ring_state import LABEL_WIDTH, node_labels
 from tui.status.state.system import engine_info, traits_of
-from tui.view.format import counted, short_number, size
+from tui.view.format import counted, format_bytes, short_number
 from tui.view.text_width import clip
 
 _BAR_MIN: Final = 6
@@ -25,7 +25,7 @@ _CELL_WIDTH: Final = 8
 """Columns for one figure in a matrix."""
 
 
-def _message_and_hint_units(scene: Scene) -> tuple[str, str]:
+def _message_and_hint_unit_labels(scene: Scene) -> tuple[str, str]:
     engine = engine_info(scene.view)
     return (engine.message_unit, engine.hint_unit) if engine is not None else ("messages", "hints")
 
@@ -38,7 +38,7 @@ def _number_cell(
 
 def _linked_node_names(scene: Scene) -> tuple[NodeId, ...]:
     names = {name for link in scene.view.observed.links for name in (link.source, link.target)}
-    return tuple(sorted(names, key=natural_order))
+    return tuple(sorted(names, key=natural_sort_key))
 
 
 def paint_links_panel(
@@ -49,7 +49,7 @@ def paint_links_panel(
     If there isn't room for every link, show the selected node's links first, and then those with
     queued data or the most traffic.
     """
-    links, (messages, hints) = scene.view.observed.links, _message_and_hint_units(scene)
+    links, (messages, hints) = scene.view.observed.links, _message_and_hint_unit_labels(scene)
     ranked = sorted(
         links,
         key=lambda k: (scene.selected in (k.source, k.target), k.hints, k.queued_bytes, k.messages_per_s, k.bytes_per_s),
@@ -69,7 +69,7 @@ def paint_links_panel(
         "Messages",
         tab=tab,
         subtitle="at least, without polling" if traits.polls_cause_traffic else subtitle,
-        status=[f"{size(queued)} queued"] if queued else status,
+        status=[f"{format_bytes(queued)} queued"] if queued else status,
         status_role="warn" if queued else "accent",
         legend=[[(counted(hidden, "more link"), "muted")]] if hidden else [],
     )
@@ -80,12 +80,12 @@ def paint_links_panel(
         Column("link", [(f"{labels[k.source]} → {labels[k.target]}", "title") for k in shown]),
         Column(hints, [(f"{k.hints:,}" if k.hints else "", "warn") for k in shown], True),
         Column(f"{messages}/s", [_number_cell(k.messages_per_s, short_number) for k in shown], True),
-        Column("queue", [_number_cell(k.queued_bytes, size, "warn") for k in shown], True),
-        Column("bytes/s", [_number_cell(k.bytes_per_s, size) for k in shown], True),
+        Column("queue", [_number_cell(k.queued_bytes, format_bytes, "warn") for k in shown], True),
+        Column("bytes/s", [_number_cell(k.bytes_per_s, format_bytes) for k in shown], True),
     ])  # fmt: skip
     load = [link.messages_per_s if rates else link.bytes_per_s for link in shown]
     for y, (link, value) in enumerate(zip(shown, load, strict=True), start=inner.y + 1):
-        frame.hit(inner.x, y, inner.width, 1, link.source)
+        frame.add_hitbox(inner.x, y, inner.width, 1, link.source)
         if value > 0 and inner.right - x >= _BAR_MIN:
             cells = max(1, round((inner.right - x) * value / max(load)))
             frame.text(x, y, SETS[scene.glyphs].bar * cells, "accent")
@@ -98,9 +98,9 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
     """
     names, links = _linked_node_names(scene), scene.view.observed.links
     figures: list[tuple[str, Callable[[LinkTraffic], StyledSpan]]] = [
-        (f"{_message_and_hint_units(scene)[0].capitalize()} per second", lambda k: _number_cell(k.messages_per_s, short_number, "accent")),
-        ("Bytes per second", lambda k: _number_cell(k.bytes_per_s, size, "accent")),
-        ("Send queue", lambda k: _number_cell(k.queued_bytes, size, "warn")),
+        (f"{_message_and_hint_unit_labels(scene)[0].capitalize()} per second", lambda k: _number_cell(k.messages_per_s, short_number, "accent")),
+        ("Bytes per second", lambda k: _number_cell(k.bytes_per_s, format_bytes, "accent")),
+        ("Send queue", lambda k: _number_cell(k.queued_bytes, format_bytes, "warn")),
     ]  # fmt: skip
     figures = [each for each in figures if any(each[1](link)[0] for link in links)]
     figures = figures[: body.width // (_CELL_WIDTH * (len(names) + 1) + 4)]
@@ -109,25 +109,29 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
         for index, (title, cell) in enumerate(figures):
             box, matrices = matrices.split_left(matrices.width // (len(figures) - index))
             _paint_traffic_matrix(frame, scene, box, title, cell)
-    if body.width >= 100 and is_picture_informative(scene):
+    if body.width >= 100 and is_diagram_worth_showing(scene):
         picture, body = body.split_left(min(2 * body.height + 4, body.width - 64))
         paint_cluster_panel(frame, scene, picture)
     paint_links_panel(frame, scene, body, None)
 
 
 def _paint_traffic_matrix(
-    frame: Frame, scene: Scene, box: Box, title: str, cell: Callable[[LinkTraffic], StyledSpan]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    title: str,
+    format_cell: Callable[[LinkTraffic], StyledSpan],
 ) -> None:
     inner = paint_panel(frame, box, title, subtitle="row to column")
     names = _linked_node_names(scene)
     step = inner.width // (len(names) + 1)
     labels = node_labels(names, step - 1)
-    cells = {(link.source, link.target): cell(link) for link in scene.view.observed.links}
+    cells = {(link.source, link.target): format_cell(link) for link in scene.view.observed.links}
     for row, source in enumerate(names, start=1):
         label, role = clip(labels[source], step - 1), node_name_colour(scene, source)
         frame.text(inner.x, inner.y + row, label, role, bold=True)
-        frame.right(inner.x + (row + 1) * step, inner.y, label, role, bold=True)
+        frame.text_right(inner.x + (row + 1) * step, inner.y, label, role, bold=True)
         for column, target in enumerate(names, start=2):
             text, role = cells.get((source, target), ("", ""))
             text = text or ("·" if source == target else "–")
-            frame.right(inner.x + column * step, inner.y + row, text, role or "faint")
+            frame.text_right(inner.x + column * step, inner.y + row, text, role or "faint")

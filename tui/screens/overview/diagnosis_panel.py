@@ -13,28 +13,32 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.values.findings import Finding
-from tui.draw.frame import ColourRole, Frame, HitTarget, Jump, StyledSpan, StyledText
+from tui.draw.frame import ColourRole, Frame, HitTarget, ScreenLink, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.picture import is_picture_informative, ring_status, shown_availability
-from tui.screens.panels.links import finding_target
+from tui.screens.observed.picture import (
+    current_availability,
+    is_diagram_worth_showing,
+    ring_status_label,
+)
+from tui.screens.panels.links import link_for_finding
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.ring_state import short_labels
+from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
 from tui.status.health.checks import MEMBER_STATES
-from tui.status.health.findings import findings
-from tui.status.state.agreement import agreement
+from tui.status.health.findings import health_findings
+from tui.status.state.agreement import member_agreement
 from tui.status.state.observed import (
-    count_of,
+    format_count,
     group_agreement_text,
     ring_name,
-    shown_ring,
+    ring_to_display,
     skipped_text,
 )
-from tui.status.state.system import engine_info, is_launched
-from tui.status.text.external_systems import remedies
+from tui.status.state.system import engine_info, is_locally_managed
+from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
 
@@ -57,7 +61,7 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
     reported = scene.view.troubles
     explained = {name for each in reported if each.alarm for name in each.nodes}
     alarms = [
-        finding for finding in findings(scene.view, scene.now)
+        finding for finding in health_findings(scene.view, scene.now)
         if finding.alarm and (
             finding in reported or finding.subcode not in MEMBER_STATES
             or not explained.issuperset(finding.nodes)
@@ -72,11 +76,22 @@ def diagnosis_panel_height(scene: Scene, width: int) -> int:
     """
     room = max(10, width - 4)
     return (
-        max(1, len([*_rows(scene, _ordered_alarms(scene), room), *_subject_rows(scene, room)])) + 2
+        max(
+            1,
+            len(
+                [
+                    *_problem_rows(scene, _ordered_alarms(scene), room),
+                    *_group_and_ring_rows(scene, room),
+                ]
+            ),
+        )
+        + 2
     )
 
 
-def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> list[Finding]:
+def _shorten_alarms_to_fit(
+    scene: Scene, alarms: list[Finding], width: int, height: int
+) -> list[Finding]:
     """Shorten the alarms so that as many as possible fit. The last alarms lose details first."""
     forms = list(alarms)
 
@@ -97,12 +112,16 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     elif skipped := scene.view.observed.skipped_checks:
         status, role = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped", "warn"
     width = max(10, box.width - 4)
-    rows = list(_rows(scene, alarms, width))
+    rows = list(_problem_rows(scene, alarms, width))
     hidden = len(rows) - (box.height - 2)
     if hidden > 0 and alarms:
-        rows = list(_rows(scene, _shortened(scene, alarms, width, box.height - 2), width))
+        rows = list(
+            _problem_rows(
+                scene, _shorten_alarms_to_fit(scene, alarms, width, box.height - 2), width
+            )
+        )
     hints = ("The status command prints the rest.", "more: status")
-    if is_launched(scene.view):
+    if is_locally_managed(scene.view):
         hints = ("A larger terminal shows the rest.", "more: enlarge")
     more = first_fitting(hints, box.width - 5)
     legend = [[(more, "faint")]] if hidden > 0 and more else []
@@ -111,12 +130,14 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     rows = _fit_whole_paragraphs(rows, content.height)
     if engine_info(scene.view) is not None and hidden <= 0:
-        rows += _subject_rows(scene, width)
-        rows += [_DiagnosisRow([], Jump("home"))] if 0 < len(rows) < content.height - 3 else []
+        rows += _group_and_ring_rows(scene, width)
+        rows += (
+            [_DiagnosisRow([], ScreenLink("home"))] if 0 < len(rows) < content.height - 3 else []
+        )
         rows += _node_detail_rows(scene, content.width, content.height - len(rows))
     for y, row in enumerate(rows[: content.height], content.y):
-        frame.runs(content.x, y, row.text)
-        frame.hit(content.x, y, content.width, 1, row.target)
+        frame.write_spans(content.x, y, row.text)
+        frame.add_hitbox(content.x, y, content.width, 1, row.target)
 
 
 def _fit_whole_paragraphs(rows: list[_DiagnosisRow], height: int) -> list[_DiagnosisRow]:
@@ -139,7 +160,7 @@ def _add_wrap_points(text: str, width: int) -> str:
     return " ".join(_OPENING.sub("( ", w) if text_width(w) > width else w for w in words)
 
 
-def _paragraph(
+def _wrap_paragraph(
     prefix: StyledSpan, text: str, role: ColourRole, width: int, target: HitTarget
 ) -> Iterator[_DiagnosisRow]:
     """Wrap a text, with `prefix` before its first line and the other lines indented."""
@@ -151,18 +172,18 @@ def _paragraph(
 
 
 def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_DiagnosisRow]:
-    glyphs, target = SETS[scene.glyphs], finding_target(finding, scene.view)
+    glyphs, target = SETS[scene.glyphs], link_for_finding(finding, scene.view)
     mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
     text = f"{finding.impact}: {finding.cause}." if finding.cause else f"{finding.impact}."
     if not text.startswith(tuple(scene.view.nodes)):
         text = capitalized(text)
-    yield from _paragraph(mark, text, "", width, target)
+    yield from _wrap_paragraph(mark, text, "", width, target)
     # A shorter step is better than an option that is broken across lines.
     steps = filter(None, (finding.next_step, finding.first_step, finding.short_step))
     whole = (
         s for s in steps if max(map(len, _add_wrap_points(s, width - 4).split(" "))) <= width - 4
     )
-    yield from _paragraph(_STEP_MARK, next(whole, finding.next_step), "accent", width, target)
+    yield from _wrap_paragraph(_STEP_MARK, next(whole, finding.next_step), "accent", width, target)
 
 
 def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
@@ -179,24 +200,28 @@ def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: 
     return next(fitting, forms[-1])
 
 
-def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_DiagnosisRow]:
+def _problem_rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_DiagnosisRow]:
     view = scene.view
     for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
         yield from _finding_rows(scene, finding, width)
     for check in view.observed.skipped_checks:
         mark = (f"{SETS[scene.glyphs].silent} ", "warn")
-        yield from _paragraph(mark, f"{skipped_text(check)}.", "", width, Jump("home"))
+        yield from _wrap_paragraph(mark, f"{skipped_text(check)}.", "", width, ScreenLink("home"))
     shown = {finding.detail for finding in alarms}
-    for when, step in remedies(view, split=bool(agreement(view, scene.now).sides)):
+    for when, step in repair_conditions_and_actions(
+        view, is_split=bool(member_agreement(view, scene.now).sides)
+    ):
         if step not in shown:
-            yield from _paragraph(_STEP_MARK, f"{when}: {step}", "accent", width, Jump("matrix"))
+            yield from _wrap_paragraph(
+                _STEP_MARK, f"{when}: {step}", "accent", width, ScreenLink("matrix")
+            )
 
 
-def _subject_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
+def _group_and_ring_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
     """Yield a row for each kind of group, such as Horde's registries, and one for the shown ring."""
     glyphs, groups = SETS[scene.glyphs], scene.view.observed.groups
 
-    def row(subjects: list[str], state: str, role: ColourRole, target: Jump) -> _DiagnosisRow:
+    def row(subjects: list[str], state: str, role: ColourRole, target: ScreenLink) -> _DiagnosisRow:
         subject = first_fitting(subjects, width - len(state) - 2) or subjects[-1]
         return _DiagnosisRow([(fit(subject, width), ""), (first_fitting([f"  {state}"], width - len(subject)), role)], target)  # fmt: skip
 
@@ -206,14 +231,14 @@ def _subject_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
         mark, role = (glyphs.yes, "good") if len(worst.opinions) == 1 else (glyphs.differs, "warn")
         more = f" +{len(same) - 1}" * (len(same) > 1)
         state = f"{mark} {group_agreement_text(worst)}"
-        yield row([f"{kind} {worst.name}{more}", kind], state, role, Jump("matrix"))
-    ring = shown_ring(scene.view, scene.now, scene.ring)
-    if ring is not None and not is_picture_informative(scene):
+        yield row([f"{kind} {worst.name}{more}", kind], state, role, ScreenLink("matrix"))
+    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    if ring is not None and not is_diagram_worth_showing(scene):
         layout, terms = ring.layout, ring.layout.terms
         name = f"{capitalized(terms.ring)} {ring_name(scene.view, ring, scene.ring)}"
-        shape = f"{count_of(len(layout.ends), terms.range)} × {count_of(layout.replicas, terms.replica)}"
-        states, role = ring_status(scene, ring, shown_availability(scene, layout))
-        yield row([f"{name}, {shape}", name], states[0], role, Jump("ring"))
+        shape = f"{format_count(len(layout.ends), terms.range)} × {format_count(layout.replicas, terms.replica)}"
+        states, role = ring_status_label(scene, ring, current_availability(scene, layout))
+        yield row([f"{name}, {shape}", name], states[0], role, ScreenLink("ring"))
 
 
 def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_DiagnosisRow]:
@@ -227,7 +252,7 @@ def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Diagno
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]
-    labels = short_labels(scene)
+    labels = short_node_labels(scene)
     for node in nodes:
         lead = f"{abbreviate_name(labels[node.name], width // 2)}  "
         lines, room = [""], width - text_width(lead)

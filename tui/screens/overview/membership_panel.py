@@ -11,23 +11,23 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, Jump, StyledSpan, StyledText, StyledVariants
+from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.claims import read_write_claims
+from tui.screens.panels.claims import check_read_write_guarantees
 from tui.screens.panels.members_table import (
     Members,
-    followed_master_cell,
+    current_master_cell,
     hint_count,
-    paint_history,
+    paint_history_column,
     paint_node_name,
     paint_row_background,
     paint_table,
     state_label,
     summarize_members,
 )
-from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
+from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
 from tui.screens.panels.ring_state import LABEL_WIDTH
 from tui.status.state.agreement import is_live
 from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
@@ -50,29 +50,29 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
     names = [node.name for node in filtered_nodes(scene)]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3
-    status, role = _status(members)
+    status, role = _panel_status_label(members)
     content = paint_panel(
         frame,
         box,
         "Membership",
         tab="matrix",
-        subtitle=hidden(len(names), len(members.states))
+        subtitle=hidden_rows_text(len(names), len(members.states))
         or ("a row is one node's view" if as_table and len(names) > 1 else ""),
         status=status,
         status_role=role,
-        legend=_guarantee_legend(scene, box.width),
+        legend=_write_checks_legend(scene, box.width),
     )
     if content.height < 1 or content.width < 12 or not names:
         return
     if as_table:
         paint_table(frame, members, content, names)
     elif one_row_each:
-        _paint_rows(frame, members, content, names)
+        _paint_node_rows(frame, members, content, names)
     else:
-        _paint_problems_and_grid(frame, members, content, names)
+        _paint_unhealthy_list_and_node_grid(frame, members, content, names)
 
 
-def _status(members: Members) -> StyledVariants:
+def _panel_status_label(members: Members) -> StyledVariants:
     """Return the panel's status text in several lengths, and its colour role."""
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     if is_adapter_detached(members.scene.view):
@@ -81,7 +81,7 @@ def _status(members: Members) -> StyledVariants:
         return (f"{glyphs.no} {len(membership.network_groups)} sides",), "bad"
     states = [state for state in members.states.values() if state.word != "left"]
     alive = sum(state.word in _RUNNING for state in states)
-    roles = {state.role for state in states if not state.healthy}
+    roles = {state.theme_role for state in states if not state.healthy}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"
     elif not roles and any(membership.subjects[name].accusers for name in membership.isolated):
@@ -93,7 +93,7 @@ def _status(members: Members) -> StyledVariants:
     return (f"{mark} {alive:,} of {len(states):,} alive", f"{alive:,}/{len(states):,} alive"), role
 
 
-def _guarantee_legend(scene: Scene, width: int) -> list[StyledText]:
+def _write_checks_legend(scene: Scene, width: int) -> list[StyledText]:
     """Return the legend of the Membership panel, which shows whether each guarantee about client
     writes holds. Violated guarantees come first.
     """
@@ -101,26 +101,28 @@ def _guarantee_legend(scene: Scene, width: int) -> list[StyledText]:
     if engine is not None:
         return [[(f"{engine.engine} is polled every {duration(engine.every_us)}", "faint")]]
     entries: list[StyledText] = []
-    for claim in sorted(read_write_claims(scene), key=lambda claim: claim.mark != "no"):
+    for claim in sorted(check_read_write_guarantees(scene), key=lambda claim: claim.mark != "no"):
         role = "bad" if claim.mark == "no" else "muted"
         if text := first_fitting((claim.brief, claim.figure), width - 7):
             entries.append([claim.symbol_and_colour(SETS[scene.glyphs]), (f" {text}", role)])
     return entries
 
 
-def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> int:
+def _paint_name_and_state(
+    frame: Frame, members: Members, name: NodeId, x: int, y: int
+) -> NextColumn:
     """Draw a node's name and state in the compact layout, which has no header, and return the next
     column.
     """
     paint_node_name(frame, members, name, x, y)
     x += members.name_width + 1
     if members.has_masters:
-        paint_master_mark(frame, members.scene, x, y, members.scene.view.nodes[name])
+        paint_master_symbol(frame, members.scene, x, y, members.scene.view.nodes[name])
         x += 2
-    return frame.runs(x, y, state_label(members, name))
+    return frame.write_spans(x, y, state_label(members, name))
 
 
-def _agreement(members: Members, name: NodeId) -> str:
+def _peer_agreement_text(members: Members, name: NodeId) -> str:
     """Return a text such as "3 of 4 agree" for a node that is suspect or dead."""
     state = members.states[name]
     if state.word not in ("suspect", "dead", "removed") or members.membership.network_groups:
@@ -128,13 +130,13 @@ def _agreement(members: Members, name: NodeId) -> str:
     return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
-def _node_note_and_colour(members: Members, name: NodeId, width: int) -> StyledSpan:
+def _node_status_note(members: Members, name: NodeId, width: int) -> StyledSpan:
     """Return a short note about a node, and the note's colour role. The note is shown when the row
     is too narrow for the node's history chart.
     """
     node = members.scene.view.nodes[name]
-    if text := _agreement(members, name):
-        return text, members.states[name].role
+    if text := _peer_agreement_text(members, name):
+        return text, members.states[name].theme_role
     sides = members.membership.network_groups
     if any(name in side for side in sides):
         others = [members.labels[other] for side in sides if name not in side for other in side]
@@ -145,21 +147,21 @@ def _node_note_and_colour(members: Members, name: NodeId, width: int) -> StyledS
     return "", ""
 
 
-def _compact_value_cell(members: Members, name: NodeId) -> StyledSpan:
+def _master_or_replica_count_cell(members: Members, name: NodeId) -> StyledSpan:
     """Return the single value that a narrow row shows for a node, and its colour role."""
     view = members.scene.view
     if members.has_masters:
-        return followed_master_cell(members.scene, view.nodes[name])
+        return current_master_cell(members.scene, view.nodes[name])
     if engine_info(view) is not None or name not in members.replicas:
         return "", ""
     return counted(members.replicas[name], "replica"), "muted"
 
 
-def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
+def _paint_node_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
     rows = list(enumerate(names, box.y))
     x = max(_paint_name_and_state(frame, members, name, box.x, y) for y, name in rows) + 2
-    figures = [_compact_value_cell(members, name) for name in names]
-    notes = [_node_note_and_colour(members, name, box.right - x) for name in names]
+    figures = [_master_or_replica_count_cell(members, name) for name in names]
+    notes = [_node_status_note(members, name, box.right - x) for name in names]
     width = max(text_width(text) for text, _ in figures)
     if width and x + width + 1 + max(text_width(text) for text, _ in notes) <= box.right:
         for (y, _), (text, role) in zip(rows, figures, strict=True):
@@ -167,14 +169,14 @@ def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
         x += width + 1
     if not any(text for text, _ in notes):
         nodes = [members.scene.view.nodes[name] for name in names]
-        paint_history(frame, members, Box(x, box.y, box.right - x, len(names)), nodes, None)
+        paint_history_column(frame, members, Box(x, box.y, box.right - x, len(names)), nodes, None)
     for (y, name), (text, role) in zip(rows, notes, strict=True):
         if x + text_width(text) <= box.right:
-            frame.right(box.right, y, text, role)
+            frame.text_right(box.right, y, text, role)
         paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
 
 
-def _paint_problems_and_grid(
+def _paint_unhealthy_list_and_node_grid(
     frame: Frame, members: Members, box: Box, names: Sequence[NodeId]
 ) -> None:
     sides = members.membership.network_groups[: box.height // 2]
@@ -190,15 +192,20 @@ def _paint_problems_and_grid(
     for y, name in enumerate(listed, box.y):
         x = _paint_name_and_state(frame, members, name, box.x, y)
         replicas = members.replicas.get(name, 0)
-        for detail in (_agreement(members, name), counted(replicas, "replica") if replicas else ""):
+        for detail in (
+            _peer_agreement_text(members, name),
+            counted(replicas, "replica") if replicas else "",
+        ):
             if detail and x + 2 + len(detail) <= box.right:
                 x = frame.text(x + 2, y, detail, "muted")
         paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
     healthy = [name for name in names if members.states[name].healthy]
-    _paint_grid(frame, members, box.split_top(len(listed))[1], problems[len(listed) :] + healthy)
+    _paint_node_grid(
+        frame, members, box.split_top(len(listed))[1], problems[len(listed) :] + healthy
+    )
 
 
-def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -> None:
+def _paint_node_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -> None:
     """Draw the nodes in a grid. If they don't all fit, the last row shows how many are omitted."""
     if not names or box.height < 1:
         return
@@ -212,19 +219,19 @@ def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -
         shown = names[: per_row * (box.height - 1)]
         if shown and members.scene.selected in names[len(shown) :]:
             shown[-1] = NodeId(str(members.scene.selected))
-        _paint_remainder(frame, members, box, set(names).difference(shown))
+        _paint_omitted_count(frame, members, box, set(names).difference(shown))
     for index, name in enumerate(shown):
         x, y = box.x + index % per_row * cell, box.y + index // per_row
         paint_node_name(frame, members, name, x, y)
         label = state_label(members, name)
-        end = frame.runs(x + members.name_width + 1, y, label if with_state else label[:1])
-        frame.hit(x, y, end - x, 1, name)
+        end = frame.write_spans(x + members.name_width + 1, y, label if with_state else label[:1])
+        frame.add_hitbox(x, y, end - x, 1, name)
 
 
-def _paint_remainder(frame: Frame, members: Members, box: Box, names: set[NodeId]) -> None:
-    unhealthy = sum(not members.states[name].healthy for name in names)
-    count = counted(len(names), "more node")
+def _paint_omitted_count(frame: Frame, members: Members, box: Box, omitted: set[NodeId]) -> None:
+    unhealthy = sum(not members.states[name].healthy for name in omitted)
+    count = counted(len(omitted), "more node")
     detail = f"{unhealthy:,} not alive" if unhealthy else "all alive"
     text = first_fitting((f"{count}, {detail}", count), box.width)
     frame.text(box.x, box.bottom - 1, text, "warn" if unhealthy else "muted")
-    frame.hit(box.x, box.bottom - 1, text_width(text), 1, Jump("matrix"))
+    frame.add_hitbox(box.x, box.bottom - 1, text_width(text), 1, ScreenLink("matrix"))

@@ -19,7 +19,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.messages.sequence_panel import paint_messages_panel
-from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
+from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
@@ -27,7 +27,7 @@ from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_p
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.status.health.findings import assess_health
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 
 PanelPainter = Callable[[Frame, Scene, Box], None]
 PlacedPanel = tuple[PanelPainter, Box]
@@ -62,8 +62,8 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
         body, recovery = body.split_bottom(5 if body.height >= 26 else 4)
         panels.append((paint_recovery_panel, recovery))
-    if not is_picture_informative(scene):
-        return panels + _arrange_without_picture(scene, body)
+    if not is_diagram_worth_showing(scene):
+        return panels + _arrange_without_ring_diagram(scene, body)
     # A cell is twice as high as wide, so a round ring needs two columns per row.
     ring_width = min(2 * body.height + 4, body.width * 49 // 100, body.width - _COLUMN_MIN_WIDTH)
     if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
@@ -72,7 +72,7 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     return panels + _arrange_column(scene, body)
 
 
-def _arrange_without_picture(scene: Scene, body: Box) -> list[PlacedPanel]:
+def _arrange_without_ring_diagram(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Lay out the Overview of an external system whose ring has nothing to show. The diagnosis gets
     the ring's space, and the traffic and the events get the rows that it doesn't need.
     """
@@ -100,9 +100,9 @@ def _arrange_column(scene: Scene, column: Box) -> list[PlacedPanel]:
     panels: list[PlacedPanel] = [(paint_membership_panel, membership)]
     alarms = assess_health(scene.view, scene.now).alarms
     if scene.view.observed.links:
-        return panels + _arrange_traffic_panels(scene, rest, roomy=roomy, has_alarms=bool(alarms))
+        return panels + _arrange_traffic_panels(scene, rest, is_tall=roomy, has_alarms=bool(alarms))
     has_advice = not scene.can_inject_faults and any(alarm.next_step for alarm in alarms)
-    shows_messages = reports(scene.view, "messages") and not has_advice
+    shows_messages = reports_metric(scene.view, "messages") and not has_advice
     paint_second = paint_messages_panel if shows_messages else paint_diagnosis_panel
     if not roomy:
         return [*panels, (paint_second, rest)]
@@ -118,7 +118,7 @@ def _arrange_column(scene: Scene, column: Box) -> list[PlacedPanel]:
 
 
 def _arrange_traffic_panels(
-    scene: Scene, box: Box, *, roomy: bool, has_alarms: bool
+    scene: Scene, box: Box, *, is_tall: bool, has_alarms: bool
 ) -> list[PlacedPanel]:
     """Lay out the panels below the Membership panel, for an external system that reports its
     traffic.
@@ -128,7 +128,7 @@ def _arrange_traffic_panels(
     """
     observed = scene.view.observed
     needs_room = has_alarms or bool(observed.skipped_checks or observed.groups)
-    if not roomy:
+    if not is_tall:
         return [(paint_diagnosis_panel if needs_room else paint_links_panel, box)]
     most = box.height * 2 // 5 if needs_room else box.height - _EVENTS_ROWS
     if needs_room:

@@ -18,35 +18,35 @@ from tui.draw.cluster_drawing import (
     KEY_MARK,
     Arrow,
     ClusterDiagram,
-    Range,
+    OwnedRange,
     RingMarker,
     draw_cluster,
 )
-from tui.draw.frame import ColourRole, Frame, Ink, StyledText, StyledVariants
+from tui.draw.frame import CellStyle, ColourRole, Frame, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel, paste_with_click_targets
-from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, mark_boxes
+from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.followed import shown_arrows, trace_replay_progress
+from tui.screens.panels.followed import replayed_trace_and_step, shown_arrows
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
-    fallback_nodes,
-    followed_key_location,
+    down_replica_by_fallback,
     has_masters,
-    master_term,
-    owner_marks,
-    replicas_on_other_rings,
+    highlighted_key_location,
+    master_role_name,
+    node_initials,
+    replicas_across_netsplit,
     ring_state,
-    short_labels,
+    short_node_labels,
     shorten,
 )
-from tui.status.details.key_detail import key_in_facts
+from tui.status.details.key_detail import truncate_key
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.incidents import one_way_text
+from tui.status.health.incidents import one_way_cuts_text
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of, leaders, master_status_of
 from tui.status.state.placement import (
@@ -54,16 +54,23 @@ from tui.status.state.placement import (
     Location,
     RingHealth,
     RingMove,
+    format_slot_range,
     locate_key,
     master_ranges,
     partitions_by_node,
-    recent_move,
+    recent_ring_change,
     ring_health,
-    slot_range,
 )
 from tui.status.state.sides import network_sides, one_way_cuts
 from tui.status.state.system import engine_info
-from tui.view.format import counted, joined, listed, share_of_keys, short_number, slot_percent
+from tui.view.format import (
+    counted,
+    format_ring_share,
+    join_spaced,
+    joined,
+    percent_of_ring,
+    short_number,
+)
 from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
 
@@ -80,7 +87,7 @@ _ARCHITECTURES: Final = {
     "failover": "a master with failover",
     "majority": "a master elected by majority",
 }
-SELECTED_MARK: Final = Ink("selection", bold=True)
+SELECTED_MARK: Final = CellStyle("selection", bold=True)
 _ELSEWHERE: Final = "elsewhere"
 _ORDINALS: Final = ("1st", "2nd", "3rd")
 _TAG_WIDTHS: Final = range(24, 8, -1)
@@ -129,27 +136,27 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     """Draw the cluster picture in a panel, with arrows for the messages of the trace that is being
     replayed.
     """
-    summary, location = summarise(scene), followed_key_location(scene)
-    entries = legend(scene, summary, location, box)
+    summary, location = summarise_cluster(scene), highlighted_key_location(scene)
+    entries = diagram_legend(scene, summary, location, box)
     arrows = tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
-    story = scene.story_selection.pictured or trace_replay_progress(scene)[0]
-    if location and story and story.key not in ("", key_in_facts(location.key)):
+    story = scene.story_selection.pictured or replayed_trace_and_step(scene)[0]
+    if location and story and story.key not in ("", truncate_key(location.key)):
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
     if cuts := one_way_cuts(scene.view):
         # The direction of the cut matters more than the messages that are replayed.
         arrows = tuple(Arrow(*link, "cut", "bad", lost=True) for link in cuts[:_ARROWS_MAX])
-        entries.insert(0, [(one_way_text(cuts), "bad")])
+        entries.insert(0, [(one_way_cuts_text(cuts), "bad")])
     paint_border(frame, box, summary, entries, tab)
-    paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+    paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
 
 
 def paint_border(
     frame: Frame,
     box: Box,
     summary: ClusterSummary,
-    entries: list[StyledText],
+    legend_entries: list[StyledText],
     tab: ScreenName | None,
 ) -> None:
     """Draw the panel's border. A subtitle takes precedence over the long form of the status."""
@@ -163,37 +170,39 @@ def paint_border(
         subtitle=subtitle,
         status=summary.status[-1:] if subtitle else summary.status,
         status_role=summary.status_role,
-        legend=entries,
+        legend=legend_entries,
     )
 
 
-def paint_picture(
+def paint_cluster_diagram(
     frame: Frame,
     scene: Scene,
     box: Box,
     summary: ClusterSummary,
-    location: Location | None,
+    key_location: Location | None,
     *,
     arrows: tuple[Arrow, ...] = (),
-    numbered: bool = False,
+    number_replicas: bool = False,
 ) -> None:
-    """Draw the picture of the cluster without a border. If `numbered` is set, the replicas of the
+    """Draw the picture of the cluster without a border. If `number_replicas` is set, the replicas of the
     key are labelled with their ranks.
     """
     if box.width < DRAWING_MIN[0] or box.height < DRAWING_MIN[1] or min(box.x, box.y) < 0:
         return
     state = ring_state(scene)
     ring = state.table if state.has_ring else None
-    labels = picture_labels(scene, box)
-    nodes = node_boxes(scene, state, labels, location, numbered=numbered)
+    labels = diagram_node_labels(scene, box)
+    nodes = node_boxes(scene, state, labels, key_location, number_replicas=number_replicas)
     for name, share in summary.shares:
         is_new = summary.move is not None and name in summary.move.joined
         nodes[name] = nodes[name]._replace(share=share, is_new=is_new)
     drawing = ClusterDiagram(
-        sides=tuple(tuple(nodes[name] for name in side) for side in drawing_sides(state)),
+        sides=tuple(tuple(nodes[name] for name in side) for side in nodes_by_netsplit_side(state)),
         arcs=summary.arcs,
-        ranges=_ranges(ring, labels) if ring is not None and ring.led else (),
-        pin=_pin(ring, location, box) if ring is not None and location is not None else None,
+        ranges=_ranges_by_master(ring, labels) if ring is not None and ring.led else (),
+        pin=_key_marker(ring, key_location, box)
+        if ring is not None and key_location is not None
+        else None,
         links=_connected_node_pairs(scene, state),
         arrows=arrows,
         segments=summary.segments,
@@ -201,7 +210,7 @@ def paint_picture(
         colour=scene.colour,
     )
     if ring and scene.compared_key and (other := locate_key(scene.view, ring, scene.compared_key)):
-        drawing = drawing._replace(second_pin=_pin(ring, other, box))
+        drawing = drawing._replace(second_pin=_key_marker(ring, other, box))
     paste_with_click_targets(frame, draw_cluster(drawing, box.width, box.height), box.x, box.y)
 
 
@@ -211,25 +220,29 @@ def paint_picture(
 _SUMMARIES: Final = IdentityCache[ClusterSummary](16)
 
 
-def summarise(scene: Scene) -> ClusterSummary:
+def summarise_cluster(scene: Scene) -> ClusterSummary:
     state = ring_state(scene)
     if state.table is None or not state.has_ring:
         return _summarise_members(scene, state)
     ring = state.table
     health = ring_health(scene.view, ring, state.membership)
     # In a split, each side removes the other, which is not a rebalancing of the cluster.
-    move = None if state.membership.network_groups else recent_move(scene.view, ring, scene.now)
+    move = (
+        None if state.membership.network_groups else recent_ring_change(scene.view, ring, scene.now)
+    )
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items())
-    summary = _SUMMARIES.of(
+    summary = _SUMMARIES.get_for_all(
         (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
     )
     is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
     if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
-        return _as_starting(scene, summary, health)
+        return _restyle_for_startup(scene, summary, health)
     return summary
 
 
-def _as_starting(scene: Scene, summary: ClusterSummary, health: RingHealth) -> ClusterSummary:
+def _restyle_for_startup(
+    scene: Scene, summary: ClusterSummary, health: RingHealth
+) -> ClusterSummary:
     """Show the partitions that a new cluster hasn't set up yet as pending instead of as failed."""
     pending = Arc("joining", "half")
     arcs = tuple(pending if level else Arc("band") for level in health.partitions)
@@ -243,16 +256,18 @@ def _summarise_ring(
 ) -> ClusterSummary:
     by_node = ring_state(scene).owned
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
-    shaped = uses_shapes(scene)
-    arcs, lit = partition_arcs(health.partitions, owned, shaped)
+    shaped = needs_monochrome(scene)
+    arcs, lit = arcs_and_is_highlighted(health.partitions, owned, shaped)
     entries = health_legend_entries(ring, health, shaped, highlighted=lit)
-    status, role = _ring_status(scene, ring, health)
+    status, role = _ring_status_label(scene, ring, health)
     shares = {
-        name: f"{slot_percent(ring, len(own))}%" if ring.slots else f"{len(own)}/{ring.partitions}"
+        name: f"{percent_of_ring(ring, len(own))}%"
+        if ring.slots
+        else f"{len(own)}/{ring.partitions}"
         for name, own in by_node.items()
     }
     if move is not None:
-        arcs, _ = partition_arcs(health.partitions, move.partitions, shaped, "accent")
+        arcs, _ = arcs_and_is_highlighted(health.partitions, move.partitions, shaped, "accent")
         shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
         total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
         moved = f"{total} replicas moved", f"moved ({total} replicas)"
@@ -266,9 +281,9 @@ def _summarise_ring(
         name = shorten(scene.selected, 12)
         if role == "good":
             count = f"{len(owned)} of {ring.partitions}"
-            share = share_of_keys(ring, len(owned)) if ring.slots else count
+            share = format_ring_share(ring, len(owned)) if ring.slots else count
             status, role = [f"{name} holds {share}"], "title"
-        others = _arc(Health.FULL, False, shaped, calm=role == "title")
+        others = _partition_arc(Health.FULL, False, shaped, ring_is_healthy=role == "title")
         rest = ring.partitions - len(owned)
         entries = (
             LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
@@ -280,17 +295,17 @@ def _summarise_ring(
     else:
         partitions = counted(ring.partitions, "partition")
         subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
-    segments, note = ring_segments(ring, scene.selected, move)
+    segments, note = segments_and_legend(ring, scene.selected, move)
     return ClusterSummary(
         "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
     )
 
 
-def uses_shapes(scene: Scene) -> bool:
+def needs_monochrome(scene: Scene) -> bool:
     return not scene.colour or scene.glyphs == "ascii"
 
 
-def ring_segments(
+def segments_and_legend(
     ring: RingTable, selected: NodeId | None, move: RingMove | None
 ) -> tuple[tuple[Segment, ...], StyledText | None]:
     """Return the segments of the band, and the legend entry for their marks. Each partition is a
@@ -300,7 +315,7 @@ def ring_segments(
         ranges = master_ranges(ring)
         starts = [each.start for each in ranges] if len(ranges) <= _RANGES_MAX else []
         return tuple(Segment(start / ring.partitions) for start in starts), None
-    marks, segments = owner_marks(ring.members), list[Segment]()
+    marks, segments = node_initials(ring.members), list[Segment]()
     note: StyledText | None = None
     for partition, owners in enumerate(ring.owners):
         first = ring.members[owners[0]]
@@ -316,52 +331,54 @@ def ring_segments(
     return tuple(segments), note
 
 
-def _arc(
+def _partition_arc(
     health: Health,
     highlighted: bool | None,
-    use_shapes: bool,
+    monochrome: bool,
     *,
-    calm: bool = False,
-    light: ColourRole = "selection",
+    ring_is_healthy: bool = False,
+    highlight: ColourRole = "selection",
 ) -> Arc:
     """Return the drawing style of a partition. `highlighted` is None unless a node's partitions are
     highlighted.
 
     Highlighting never hides a problem, because an unhealthy partition keeps its colour. A healthy
-    one gets the colour `light`. Unless the ring is `calm`, the other partitions are drawn thinner.
+    one gets the colour `highlight`. Unless the ring is `ring_is_healthy`, the other partitions are drawn thinner.
     """
-    role, weight = _ROLES[health], _WEIGHTS[health] if use_shapes else "full"
+    role, weight = _ROLES[health], _WEIGHTS[health] if monochrome else "full"
     if highlighted is None:
         return Arc(role, weight, health)
     if highlighted:
-        return Arc(role if health else light, weight, health)
-    if calm:
-        return Arc(role, "line" if use_shapes else "full")
-    return Arc(role, "line" if use_shapes and health < Health.CRITICAL else "half", health)
+        return Arc(role if health else highlight, weight, health)
+    if ring_is_healthy:
+        return Arc(role, "line" if monochrome else "full")
+    return Arc(role, "line" if monochrome and health < Health.CRITICAL else "half", health)
 
 
-def partition_arcs(
+def arcs_and_is_highlighted(
     partitions: tuple[Health, ...],
-    owned: frozenset[int] | None,
-    use_shapes: bool,
-    light: ColourRole = "selection",
+    to_highlight: frozenset[int] | None,
+    monochrome: bool,
+    highlight: ColourRole = "selection",
 ) -> tuple[tuple[Arc, ...], bool]:
-    """Return the drawing style of each partition, and whether the partitions in `owned` are
+    """Return the drawing style of each partition, and whether the partitions in `to_highlight` are
     highlighted.
     """
     unhealthy = {partition for partition, health in enumerate(partitions) if health}
     # The partitions of the only node that is down already stand out.
-    if owned is None or (unhealthy and owned == unhealthy):
-        return tuple(_arc(health, None, use_shapes) for health in partitions), False
+    if to_highlight is None or (unhealthy and to_highlight == unhealthy):
+        return tuple(_partition_arc(health, None, monochrome) for health in partitions), False
     arcs = (
-        _arc(h, p in owned, use_shapes, calm=not unhealthy, light=light)
+        _partition_arc(
+            h, p in to_highlight, monochrome, ring_is_healthy=not unhealthy, highlight=highlight
+        )
         for p, h in enumerate(partitions)
     )
     return tuple(arcs), True
 
 
 def health_legend_entries(
-    ring: RingTable, health: RingHealth, use_shapes: bool, *, highlighted: bool
+    ring: RingTable, health: RingHealth, monochrome: bool, *, highlighted: bool
 ) -> tuple[LegendEntry, ...]:
     replicas, quorum = ring.replicas, health.quorum
     if ring.led:
@@ -385,14 +402,16 @@ def health_legend_entries(
             texts[2] = ("no quorum", "have a quorum on no side")
     return tuple(
         LegendEntry(
-            _arc(level, highlighted or None, use_shapes), health.partitions.count(level), *text
+            _partition_arc(level, highlighted or None, monochrome),
+            health.partitions.count(level),
+            *text,
         )
         for level, text in zip(Health, texts, strict=True)
         if level is not Health.DEGRADED or ring.led or quorum < replicas
     )
 
 
-def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
+def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
     glyphs = SETS[scene.glyphs]
     critical = health.partitions.count(Health.CRITICAL)
     degraded = health.partitions.count(Health.DEGRADED)
@@ -408,13 +427,15 @@ def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVar
     else:
         return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
     if ring.slots:
-        short = "all" if count == ring.partitions else f"{slot_percent(ring, count)}%"
-        return [f"{symbol} {share} {word}" for share in (share_of_keys(ring, count), short)], role
+        short = "all" if count == ring.partitions else f"{percent_of_ring(ring, count)}%"
+        return [
+            f"{symbol} {share} {word}" for share in (format_ring_share(ring, count), short)
+        ], role
     return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
 
 
 def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
-    view, glyphs, word = scene.view, SETS[scene.glyphs], master_term(scene)
+    view, glyphs, word = scene.view, SETS[scene.glyphs], master_role_name(scene)
     engine, masters = engine_info(view), leaders(view, scene.now)
     nodes = counted(len(state.states), "node")
     kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
@@ -436,7 +457,7 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
 
 
-def ring_conflict_legend(scene: Scene) -> list[StyledText]:
+def ring_disagreement_legend(scene: Scene) -> list[StyledText]:
     """Return a legend entry that warns that the nodes disagree on the partition table. The result
     is empty if all nodes use the table that is drawn.
     """
@@ -449,19 +470,19 @@ def ring_conflict_legend(scene: Scene) -> list[StyledText]:
         names = [n for side in sides if side.ring == state.table for n in side.nodes]
         rest = [n for side in sides for n in side.nodes if n not in names]
         if names and rest:
-            return [[(f"seen by {listed(names, 3)}", "warn")]] + [
+            return [[(f"seen by {join_spaced(names, 3)}", "warn")]] + [
                 [(f"select {rest[0]} for its ring", "muted")]
             ] * scene.takes_keys
     verb = "uses" if other == 1 else "use"
     return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
 
 
-def legend(
-    scene: Scene, summary: ClusterSummary, location: Location | None, box: Box
+def diagram_legend(
+    scene: Scene, summary: ClusterSummary, key_location: Location | None, box: Box
 ) -> list[StyledText]:
     """Return the entries for the bottom border of the panel in `box`, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
-    marks = marks_legend(summary, box.inset(1, 1))
+    marks = owner_labels_legend(summary, box.inset(1, 1))
     colours = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
@@ -469,10 +490,10 @@ def legend(
     ]
     if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
         colours.sort(key=lambda entry: entry[0][1] != "bad")  # Red must never be left out.
-    entries = ring_conflict_legend(scene) + colours + marks
+    entries = ring_disagreement_legend(scene) + colours + marks
     line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
-        entries.append([(glyphs.crown, "title"), (f" {master_term(scene)}", "muted")])
+        entries.append([(glyphs.crown, "title"), (f" {master_role_name(scene)}", "muted")])
         entries.append([line, (" follows", "muted")])
     elif not state.has_ring and _connected_node_pairs(scene, state):
         entries.append([line, (" see each other as alive", "muted")])
@@ -480,22 +501,24 @@ def legend(
         entries.append([(glyphs.alive, "band"), (" node", "muted")])
     if state.has_ring and state.membership.network_groups and not has_masters(scene):
         entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
-    if location is not None and location.key:
-        entries.append([(KEY_MARK, "accent"), (f" key “{shorten(location.key, 16)}”", "muted")])
+    if key_location is not None and key_location.key:
+        entries.append([(KEY_MARK, "accent"), (f" key “{shorten(key_location.key, 16)}”", "muted")])
     return entries
 
 
-def marks_legend(summary: ClusterSummary, picture: Box) -> list[StyledText]:
+def owner_labels_legend(summary: ClusterSummary, picture: Box) -> list[StyledText]:
     """Return the legend entry for the marks of the segments, if a picture of that size has them."""
-    shown = mark_boxes(picture.width, picture.height, summary.segments)
+    shown = segment_label_boxes(picture.width, picture.height, summary.segments)
     return [summary.marks_legend] if shown and summary.marks_legend else []
 
 
-def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
+def _key_marker(ring: RingTable, location: Location, box: Box) -> RingMarker:
     turn = (location.partition + 0.5) / ring.partitions
     place = f"partition {location.partition}"
     if ring.slots:
-        place = f"slot {location.slot}" if location.key else slot_range(ring, location.partition)
+        place = (
+            f"slot {location.slot}" if location.key else format_slot_range(ring, location.partition)
+        )
     if not location.key:
         return RingMarker(turn, (place,) if ring.slots else (place, str(location.partition)))
     labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
@@ -504,12 +527,14 @@ def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
     return RingMarker(turn, labels, place if box.height >= 20 else "")
 
 
-def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
+def _ranges_by_master(ring: RingTable, node_labels: dict[str, str]) -> tuple[OwnedRange, ...]:
     ranges = master_ranges(ring)
     if len(ranges) > _RANGES_MAX:
         return ()
     return tuple(
-        Range(start / ring.partitions, end / ring.partitions, labels[master] if master else "")
+        OwnedRange(
+            start / ring.partitions, end / ring.partitions, node_labels[master] if master else ""
+        )
         for start, end, master in ranges
     )
 
@@ -517,13 +542,13 @@ def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
 # --- the nodes ------------------------------------------------------------------------------------------
 
 
-def picture_labels(scene: Scene, box: Box) -> dict[str, str]:
+def diagram_node_labels(scene: Scene, box: Box) -> dict[str, str]:
     """Return the usual labels of the nodes, or shorter ones if the picture is crowded."""
     crowded = len(scene.view.nodes) > box.width // 8
-    return short_labels(scene, max(6, box.width // 7) if crowded else LABEL_WIDTH)
+    return short_node_labels(scene, max(6, box.width // 7) if crowded else LABEL_WIDTH)
 
 
-def drawing_sides(state: RingState) -> list[list[NodeId]]:
+def nodes_by_netsplit_side(state: RingState) -> list[list[NodeId]]:
     """Return the nodes in drawing order, grouped by their side of a network split. Nodes without a
     side join the smallest group.
     """
@@ -542,8 +567,8 @@ def drawing_sides(state: RingState) -> list[list[NodeId]]:
     return list(sides.values())
 
 
-def _tags_by_node(
-    scene: Scene, state: RingState, location: Location | None, *, numbered: bool
+def _badges_by_node(
+    scene: Scene, state: RingState, location: Location | None, *, number_replicas: bool
 ) -> dict[NodeId, tuple[NodeBadge, ...]]:
     """Return the labels to draw on the nodes in the cluster picture.
 
@@ -555,11 +580,11 @@ def _tags_by_node(
     if location is not None:
         for index, name in enumerate(location.replicas):
             ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
-            ranked = numbered and state.has_ring and location.slot is None and location.key
+            ranked = number_replicas and state.has_ring and location.slot is None and location.key
             texts = (ordinal,) if ranked else _key_abbreviations(location.key)
             if state.conditions[name] != "down":
                 tags[name] = (NodeBadge(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
-        for name in replicas_on_other_rings(state, location) if location.key else ():
+        for name in replicas_across_netsplit(state, location) if location.key else ():
             tags[name] = (NodeBadge(KEY_MARK, _key_abbreviations(location.key), "accent"),)
     if state.membership.network_groups:
         for name in state.membership.observers:
@@ -567,7 +592,7 @@ def _tags_by_node(
                 texts = (counted(count, "hint"), short_number(count))
                 tags[name] = (*tags.get(name, ()), NodeBadge(HINT_MARK, texts, "warn"))
     elif location is not None:
-        for name, replica in fallback_nodes(state, location).items():
+        for name, replica in down_replica_by_fallback(state, location).items():
             if any(hints.target == replica and hints.count for hints in nodes[name].hints):
                 tags[name] = (NodeBadge(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
     return tags
@@ -585,12 +610,15 @@ def node_boxes(
     scene: Scene,
     state: RingState,
     labels: dict[str, str],
-    location: Location | None,
+    key_location: Location | None,
     *,
-    numbered: bool,
+    number_replicas: bool,
 ) -> dict[NodeId, NodeBox]:
     """Return the box of each node, with its state, its role and its tags."""
-    glyphs, tags = SETS[scene.glyphs], _tags_by_node(scene, state, location, numbered=numbered)
+    glyphs, tags = (
+        SETS[scene.glyphs],
+        _badges_by_node(scene, state, key_location, number_replicas=number_replicas),
+    )
     boxes: dict[NodeId, NodeBox] = {}
     for name, node_state in state.states.items():
         node, condition = scene.view.nodes.get(name), state.conditions[name]
@@ -600,7 +628,7 @@ def node_boxes(
         role = master_status_of(scene.view, node, scene.now) if node is not None else ""
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
-            caption = caption or master_term(scene)
+            caption = caption or master_role_name(scene)
         selected = name == scene.selected
         boxes[name] = NodeBox(
             name, labels[name], condition, symbol, caption, tags.get(name, ()), selected

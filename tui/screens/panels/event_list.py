@@ -9,7 +9,7 @@ from typing import Final
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS, Glyphs
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import filtered_lines, link_for_event_line
 from tui.status.text.event_rows import EventRow, merge_lines
 from tui.view.memo import IdentityCache
@@ -22,7 +22,7 @@ _CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
 _ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
-def user_injects_faults(scene: Scene) -> bool:
+def can_user_inject_faults(scene: Scene) -> bool:
     """Return whether the viewer is the one who injects faults."""
     return scene.can_inject_faults and scene.takes_keys
 
@@ -36,11 +36,11 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
     while end and events[end - 1].at > scene.now:
         end -= 1
 
-    sampled, by_user = scene.view.sample is not None, user_injects_faults(scene)
+    sampled, by_user = scene.view.sample is not None, can_user_inject_faults(scene)
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
-        return merge_lines(lines, scene.view.nodes, by_user=by_user, sampled=sampled)
+        return merge_lines(lines, scene.view.nodes, faults_by_user=by_user, nodes_sampled=sampled)
 
     return _ROWS.get(events, (end, scene.filter, by_user, len(scene.view.nodes), sampled), merge)
 
@@ -63,31 +63,33 @@ def _event_symbol_and_colour(glyphs: Glyphs, row: EventRow) -> StyledSpan:
     return (symbol, row.tone) if symbol else (glyphs.alive, "faint")
 
 
-def paint_rows(
+def paint_event_rows(
     frame: Frame,
     scene: Scene,
     box: Box,
     rows: Sequence[EventRow],
     *,
-    origin: int = 0,
-    precise: bool = False,
+    origin_us: int = 0,
+    show_ms: bool = False,
 ) -> None:
     """Draw event log rows from the top of a box.
 
-    Events after the time `origin` show how much later they happened. With `precise`, every row
+    Events after the time `origin_us` show how much later they happened. With `show_ms`, every row
     shows its clock time with milliseconds, and the offset has its own column.
     """
     glyphs = SETS[scene.glyphs]
     rows = rows[: box.height]
-    offsets = [format_time_offset(row.at, origin) for row in rows]
-    if precise:
+    offsets = [format_time_offset(row.at, origin_us) for row in rows]
+    if show_ms:
         columns = 9 if any(offsets) else 0
         times = [
-            f"{clock(scene, row.at, 3)}{offset:>{columns}}"
+            f"{format_clock(scene, row.at, 3)}{offset:>{columns}}"
             for row, offset in zip(rows, offsets, strict=True)
         ]
     else:
-        times = [text or clock(scene, row.at, 0) for row, text in zip(rows, offsets, strict=True)]
+        times = [
+            text or format_clock(scene, row.at, 0) for row, text in zip(rows, offsets, strict=True)
+        ]
     time_width = max(map(len, times), default=0)
     room = box.width - time_width - 4
     if room < 2:
@@ -98,7 +100,7 @@ def paint_rows(
             frame.text(box.x, y, " " * box.width, bg="selected.bg")
             frame.text(box.x - 1, y, glyphs.here, "notice", bold=True)
         x = frame.text(box.x, y, time.rjust(time_width), "faint")
-        frame.hit(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
+        frame.add_hitbox(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
         x = frame.text(x + 2, y, *_event_symbol_and_colour(glyphs, row)) + 1
         text = first_fitting(row.texts, room) or drop_clauses_to_fit(row.texts[-1], room)
         frame.text(x, y, text, "muted" if row.lines[0].upkeep or row.tone == "muted" else "")
@@ -106,7 +108,7 @@ def paint_rows(
         node = row.lines[0].node if len(reporters) == 1 else row.lines[0].subject
         node = node if node in scene.view.nodes else row.lines[0].subject
         if node in scene.view.nodes:
-            frame.hit(x, y, text_width(text), 1, node)
+            frame.add_hitbox(x, y, text_width(text), 1, node)
 
 
 def drop_clauses_to_fit(text: str, width: int) -> str:

@@ -8,7 +8,7 @@ from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
-from tui.status.stories.story import Story, operation_kind
+from tui.status.stories.story import CausalTrace, operation_kind
 from tui.status.stories.story_playback import SavedTraces, count_played_rows, refresh_saved_traces
 from tui.view.key_operation import KeyOperation
 
@@ -34,7 +34,7 @@ def retained_traces(scene: Scene) -> SavedTraces:
     )
 
 
-def followed_key(scene: Scene) -> str:
+def highlighted_key(scene: Scene) -> str:
     """Return the key to highlight in the dashboard.
 
     This is the key that the user chose to follow, or otherwise the key of the trace being replayed.
@@ -46,7 +46,7 @@ def followed_key(scene: Scene) -> str:
     return story.key if story is not None else ""
 
 
-def trace_replay_progress(scene: Scene) -> tuple[Story | None, int]:
+def replayed_trace_and_step(scene: Scene) -> tuple[CausalTrace | None, int]:
     """Return the trace that is being replayed, and how many of its rows have been shown so far."""
     kept = retained_traces(scene)
     if kept.playing is None:
@@ -57,12 +57,12 @@ def trace_replay_progress(scene: Scene) -> tuple[Story | None, int]:
     return kept.playing, min(count, count_played_rows(kept, scene.now))
 
 
-def find_stale_read(scene: Scene, story: Story) -> KeyOperation | None:
+def find_stale_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's stale read that a trace shows, or None if it shows something else."""
     for operation in reversed(scene.finished_operations):
         key = format_key(operation.key.encode(errors="replace"))
-        if (key, operation.node) == (story.key, story.about) and operation.at <= story.began:
-            return operation if operation.missed and operation_kind(story) == "get" else None
+        if (key, operation.node) == (trace.key, trace.about) and operation.at <= trace.began:
+            return operation if operation.missed and operation_kind(trace) == "get" else None
     return None
 
 
@@ -79,7 +79,7 @@ def shown_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
             return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
     else:
-        story, played = trace_replay_progress(scene)
+        story, played = replayed_trace_and_step(scene)
     if story is None:
         return ()
     requests: dict[frozenset[NodeId], SequenceRow] = {}

@@ -14,17 +14,18 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_sort_key
+from tui.draw.panel import TextVariants
 from tui.scene import Scene
-from tui.screens.panels.event_list import user_injects_faults
+from tui.screens.panels.event_list import can_user_inject_faults
 from tui.status.health.findings import assess_health
-from tui.status.state.agreement import Agreement, agreement, is_live
-from tui.status.state.coverage import common_ring, gone, refuses_writes, side_ring
+from tui.status.state.agreement import Agreement, is_live, member_agreement
+from tui.status.state.coverage import common_ring, failed_nodes, refuses_writes, ring_of_split_side
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions, partitions_by_node, stranded_partitions
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
-from tui.status.text.external_systems import remedies
+from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief, NodeView
@@ -74,7 +75,7 @@ class Forecast(Struct, frozen=True):
     nodes: tuple[NodeId, ...] = ()
 
     @property
-    def variants(self) -> tuple[str, ...]:
+    def descriptions(self) -> TextVariants:
         """The descriptions of the event, from longest to shortest."""
         return (self.what, self.short) if self.short else (self.what,)
 
@@ -107,21 +108,23 @@ def upcoming_events(scene: Scene) -> list[Forecast]:
 
 def _compute_forecasts(scene: Scene) -> list[Forecast]:
     view, now, later = scene.view, scene.now, scene.now + _UNSCHEDULED_US
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     due = [
         *_network_fault_forecasts(scene),
-        *_death_forecasts(scene, membership),
+        *_declared_dead_forecasts(scene, membership),
         *_ring_removal_forecasts(scene, membership),
         *_failover_forecasts(scene),
     ]
     if engine_info(view) is not None:
-        repairs = remedies(view, split=bool(membership.sides))
+        repairs = repair_conditions_and_actions(view, is_split=bool(membership.sides))
         due += [
             (at, Forecast(*item, short=_SEE_DIAGNOSIS)) for at, item in enumerate(repairs, later)
         ]
     elif membership.sides and architecture_of(view) == "masterless":
         both = "both" if len(membership.sides) == 2 else "all"
-        condition = SAME_SECRET if assess_health(view, now).alarm("secrets-differ") else RECONNECTED
+        condition = (
+            SAME_SECRET if assess_health(view, now).find_alarm("secrets-differ") else RECONNECTED
+        )
         due.append((later, Forecast(condition, f"{both} sides exchange their writes")))
     filling: dict[tuple[str, bool], list[NodeView]] = {}
     """The nodes that are receiving partitions, by what they wait for and whether their disks reject
@@ -148,8 +151,8 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     operator stops them.
     """
     faults = scene.view.casebook.lives.faults
-    late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_order)
-    lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_order)
+    late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_sort_key)
+    lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_sort_key)
     effects: dict[str, str] = {}
     if lossy:
         owners = "" if len(lossy) == len(scene.view.nodes) else f" of {joined(lossy)}"
@@ -158,7 +161,7 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
         effects[f":slow {late[0]}"] = f"packets from {joined(late)} are delayed"
     when, due = UNTIL_STOPPED[scene.can_inject_faults], list[TimedForecast]()
     for command, effect in effects.items():
-        hint = f" ({command} nothing stops it)" if user_injects_faults(scene) else ""
+        hint = f" ({command} nothing stops it)" if can_user_inject_faults(scene) else ""
         due.append((0, Forecast(when, f"{effect} on purpose{hint}", short=effect)))
     return due
 
@@ -194,31 +197,31 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
         for name, node in view.nodes.items()
         if name in refused.difference(start)
         and node.process == "gone"
-        and agreement(view, now).state(name) is MemberState.ALIVE
+        and member_agreement(view, now).majority_state(name) is MemberState.ALIVE
     ]
     return due
 
 
-def _reported_states(scene: Scene, membership: Agreement, name: NodeId) -> dict[NodeId, Belief]:
-    """Return the membership state that each live node reports for the node `name`.
+def _state_by_observer(scene: Scene, membership: Agreement, member: NodeId) -> dict[NodeId, Belief]:
+    """Return the membership state that each live node reports for the node `member`.
 
     If that node is actually running, only reports that it is suspect or dead are returned, and only
     until the node refutes them.
     """
-    observers = membership.suspicions.get(name, membership.observers)
-    return {n: belief for n in observers if (belief := scene.view.nodes[n].beliefs.get(name))}
+    observers = membership.suspicions.get(member, membership.observers)
+    return {n: belief for n in observers if (belief := scene.view.nodes[n].beliefs.get(member))}
 
 
-def _side_of(membership: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
+def _netsplit_side_of(membership: Agreement, nodes: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
     """Return the nodes to which a suspicion will spread.
 
-    In a network split, this is the whole side that contains `accusers`, the nodes that already
-    suspect the member. Otherwise, the result is `accusers`.
+    In a network split, this is the whole side that contains `nodes`, the nodes that already
+    suspect the member. Otherwise, the result is `nodes`.
     """
-    return next((side for side in membership.network_groups if {*accusers} <= {*side}), accusers)
+    return next((side for side in membership.network_groups if {*nodes} <= {*side}), nodes)
 
 
-def _death_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
+def _declared_dead_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
     """Forecast when each suspected node will be declared dead. If the node is still running, also
     name the nodes that will declare it dead.
     """
@@ -226,13 +229,13 @@ def _death_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]
     due: list[TimedForecast] = []
     accused: dict[tuple[NodeId, ...], dict[NodeId, Belief]] = {}
     for name in membership.subjects:
-        beliefs = _reported_states(scene, membership, name).values()
+        beliefs = _state_by_observer(scene, membership, name).values()
         suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
         if not suspected or any(b.state is MemberState.DEAD for b in beliefs):
             continue
         first = min(suspected, key=lambda belief: belief.deadline)
         if by := membership.suspicions.get(name):
-            accused.setdefault(_side_of(membership, by), {})[name] = first
+            accused.setdefault(_netsplit_side_of(membership, by), {})[name] = first
             continue
         event = f"{name} is declared dead, unless it responds"
         timed = _countdown_forecast(now, first.since, first.deadline, event)
@@ -257,7 +260,7 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[TimedFo
     """The departing nodes, by the group whose ring they leave."""
     half_gone = False
     for name in membership.subjects:
-        beliefs = _reported_states(scene, membership, name)
+        beliefs = _state_by_observer(scene, membership, name)
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
@@ -320,7 +323,7 @@ def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[TimedF
         (scene.now + _UNSCHEDULED_US, WRITABLE, refused),
     ):
         if counts:
-            subject = with_verb(sorted(counts, key=natural_order), "receives", "receive")
+            subject = with_verb(sorted(counts, key=natural_sort_key), "receives", "receive")
             due.append((at, Forecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}")))
     return due
 
@@ -330,24 +333,29 @@ def _can_receive_hints(scene: Scene, membership: Agreement, name: NodeId) -> boo
     stored for it.
     """
     node = scene.view.nodes.get(name)
-    alive = membership.state(name) is MemberState.ALIVE or name in membership.suspicions
+    alive = membership.majority_state(name) is MemberState.ALIVE or name in membership.suspicions
     return node is not None and is_live(node, scene.now) and alive
 
 
-def _countdown_forecast(now: int, started_at: int, at: int, event: str) -> Forecast:
-    if at <= now:
+def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -> Forecast:
+    if deadline_us <= now:
         return Forecast("any moment now", event, 0.0)
     return Forecast(
-        f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - started_at))
+        f"in {duration(deadline_us - now)}",
+        event,
+        min(1.0, (deadline_us - now) / max(1, deadline_us - start_us)),
     )
 
 
-def _hint_destination_forecast(scene: Scene, target: NodeId, count: int) -> TimedForecast:
+def _hint_destination_forecast(scene: Scene, target: NodeId, hint_count: int) -> TimedForecast:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
     now, node = scene.now, scene.view.nodes.get(target)
-    hints = counted(count, "hint")
-    if agreement(scene.view, now).state(target) in (MemberState.REMOVED, MemberState.LEFT):
-        verb = "goes" if count == 1 else "go"
+    hints = counted(hint_count, "hint")
+    if member_agreement(scene.view, now).majority_state(target) in (
+        MemberState.REMOVED,
+        MemberState.LEFT,
+    ):
+        verb = "goes" if hint_count == 1 else "go"
         return now, Forecast("now", f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
     return now + _UNSCHEDULED_US, Forecast(
@@ -355,41 +363,54 @@ def _hint_destination_forecast(scene: Scene, target: NodeId, count: int) -> Time
     )
 
 
-def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...]) -> int:
+def _count_replicas_to_rebuild(
+    scene: Scene, removed_node: NodeId, surviving_side: tuple[NodeId, ...]
+) -> int:
     """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
 
-    In a network split, `excluded` lists the nodes on the side that removes the node. The result is 0
+    In a network split, `surviving_side` lists the nodes on the side that removes the node. The result is 0
     if fewer nodes than the replication factor remain.
     """
-    ring, membership = common_ring(scene.view.nodes, scene.now), agreement(scene.view, scene.now)
+    ring, membership = (
+        common_ring(scene.view.nodes, scene.now),
+        member_agreement(scene.view, scene.now),
+    )
     sides = membership.network_groups
     if ring is None:
         return 0
-    remaining = excluded if sides else {*ring.members} - {name, *gone(scene.view, membership)}
+    remaining = (
+        surviving_side
+        if sides
+        else {*ring.members} - {removed_node, *failed_nodes(scene.view, membership)}
+    )
     if len(remaining) < ring.replicas:
         return 0
-    if sides and not any(set(excluded) <= set(side) for side in sides):
+    if sides and not any(set(surviving_side) <= set(side) for side in sides):
         return 0
-    return len(owned_partitions(scene.view, ring, membership).get(name, ()))
+    return len(owned_partitions(scene.view, ring, membership).get(removed_node, ()))
 
 
-def _count_without_source(scene: Scene, names: list[NodeId], side: tuple[NodeId, ...]) -> int:
-    """Count the partitions of the nodes `names` that have no replica to copy from. In a split, the
-    replica must be on `side`.
+def _count_unrecoverable_partitions(
+    scene: Scene, removed_nodes: list[NodeId], surviving_side: tuple[NodeId, ...]
+) -> int:
+    """Count the partitions of the nodes `removed_nodes` that have no replica to copy from. In a split, the
+    replica must be on `surviving_side`.
     """
-    view, membership = scene.view, agreement(scene.view, scene.now)
-    ring = side_ring(view.nodes, side if membership.network_groups else (*view.nodes,), scene.now)
+    view, membership = scene.view, member_agreement(scene.view, scene.now)
+    ring = ring_of_split_side(
+        view.nodes, surviving_side if membership.network_groups else (*view.nodes,), scene.now
+    )
     owned = partitions_by_node(ring) if ring is not None else {}
     paused = (name for name, node in view.nodes.items() if node.process == "paused")
-    unreachable = {*names, *paused, *gone(view, membership)}
-    sources = side if membership.network_groups else owned.keys() - unreachable
-    partitions = {p for name in names for p in owned.get(name, ())}
+    unreachable = {*removed_nodes, *paused, *failed_nodes(view, membership)}
+    sources = surviving_side if membership.network_groups else owned.keys() - unreachable
+    partitions = {p for name in removed_nodes for p in owned.get(name, ())}
     stranded = {p for each in stranded_partitions(view, membership).values() for p in each}
     return len(partitions.difference(*(owned[n] - stranded for n in sources if n in owned)))
 
 
 def _removal_forecast(
-    scene: Scene, dead_nodes: tuple[NodeId, ...], removals: list[_PendingRemoval]
+    scene: Scene, node_group: tuple[NodeId, ...], removals: list[_PendingRemoval]
 ) -> TimedForecast:
     """Return the forecast for removing a group of dead nodes from the ring. The forecast gives the
     time and says where their replicas will be rebuilt.
@@ -398,14 +419,14 @@ def _removal_forecast(
     count = sum(item.copies for item in removals)
     replicas, one = counted(count, "replica"), len(removals) == 1
     event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
-    if lost := _count_without_source(scene, names, dead_nodes):
+    if lost := _count_unrecoverable_partitions(scene, names, node_group):
         partitions = counted(lost, "partition")
         short = f"{event}; {partitions} can't be rebuilt"
         event = f"{event}, but {partitions} can't be rebuilt, because no replica is reachable"
-    elif agreement(scene.view, scene.now).network_groups:
-        event = short = f"{event} of {joined(dead_nodes)}"
+    elif member_agreement(scene.view, scene.now).network_groups:
+        event = short = f"{event} of {joined(node_group)}"
         if count:
-            event = f"{joined(dead_nodes)} take over the {replicas} of {joined(names)}"
+            event = f"{joined(node_group)} take over the {replicas} of {joined(names)}"
             short = f"the majority side takes over {replicas}"
     elif count:
         ring = common_ring(scene.view.nodes, scene.now)

@@ -10,14 +10,14 @@ from typing import Final
 
 from cluster.values.findings import Finding, FindingCode
 from cluster.values.members import NodeId
-from tui.draw.frame import Jump
+from tui.draw.frame import ScreenLink
 from tui.keys import SCREENS
 from tui.names import ScreenName
 from tui.status.health.verdict import FIGURE
 from tui.view.format import NAME, StatusLine
 from tui.view.model import ClusterView
 
-LinkedPart = tuple[int, int, Jump]
+LinkSpan = tuple[int, int, ScreenLink]
 """The first character of a link, the character after its last, and its target."""
 _CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
     "matrix": (
@@ -47,7 +47,7 @@ _CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
 _SCREEN_OF: Final = {code: screen for screen, codes in _CODES.items() for code in codes}
 
 
-def finding_target(finding: Finding, view: ClusterView) -> Jump:
+def link_for_finding(finding: Finding, view: ClusterView) -> ScreenLink:
     """Return a link to the screen that explains a detected problem. The link selects the first node
     that the problem involves.
     """
@@ -56,43 +56,49 @@ def finding_target(finding: Finding, view: ClusterView) -> Jump:
     return _link_to_screen(named or _SCREEN_OF.get(finding.code), node, view)
 
 
-def _link_to_screen(screen: ScreenName | None, node: NodeId | None, view: ClusterView) -> Jump:
+def _link_to_screen(
+    screen: ScreenName | None, node: NodeId | None, view: ClusterView
+) -> ScreenLink:
     if screen is None or (screen == "recovery" and not view.incidents):
         screen = "home" if node is None else "node"
-    return Jump(screen, node=node)
+    return ScreenLink(screen, node=node)
 
 
 def status_line_links(
     line: StatusLine, width: int, view: ClusterView, screen: ScreenName | None = None
-) -> list[LinkedPart]:
+) -> list[LinkSpan]:
     """Return the clickable parts of a status line that is shortened to `width`. If the line reports
     no problems, its links lead to `screen`.
     """
     text, spans = line.text_for_width(width), line.spans_for_width(width)
     if not spans:
-        return text_links(text, view, screen)
+        return find_text_links(text, view, screen)
     return [
         link
         for start, end, finding in spans
-        for link in _links(text[start:end], start, view, finding_target(finding, view))
+        for link in _link_names_and_numbers(
+            text[start:end], start, view, link_for_finding(finding, view)
+        )
     ]
 
 
-def text_links(text: str, view: ClusterView, screen: ScreenName | None) -> list[LinkedPart]:
+def find_text_links(text: str, view: ClusterView, screen: ScreenName | None) -> list[LinkSpan]:
     """Return the clickable parts of a text. Numbers link to `screen` and select the first node that
     the text mentions.
     """
     node = next((NodeId(word) for word in NAME.findall(text) if word in view.nodes), None)
-    return _links(text, 0, view, _link_to_screen(screen, node, view))
+    return _link_names_and_numbers(text, 0, view, _link_to_screen(screen, node, view))
 
 
-def _links(text: str, offset: int, view: ClusterView, target: Jump) -> list[LinkedPart]:
+def _link_names_and_numbers(
+    text: str, offset: int, view: ClusterView, number_link: ScreenLink
+) -> list[LinkSpan]:
     links = [
-        (offset + word.start(), offset + word.end(), Jump("node", node=NodeId(word[0])))
+        (offset + word.start(), offset + word.end(), ScreenLink("node", node=NodeId(word[0])))
         for word in NAME.finditer(text)
         if word[0] in view.nodes
     ]
     links += [
-        (offset + each.start(), offset + each.end(), target) for each in FIGURE.finditer(text)
+        (offset + each.start(), offset + each.end(), number_link) for each in FIGURE.finditer(text)
     ]
     return sorted(links, key=lambda link: link[:2])

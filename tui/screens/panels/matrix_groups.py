@@ -16,8 +16,8 @@ from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.parts import state_glyph
-from tui.status.state.agreement import Agreement, agreement
-from tui.view.format import age, counted, listed
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.view.format import age, counted, join_spaced
 from tui.view.text_width import text_width
 
 _ROUND_SIZES: Final = (1, 2, 5, 10, 20, 25, 50, 100, 250, 500, 1_000)
@@ -60,7 +60,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
     columns = box.width - _LABEL_WIDTH - _LAG_WIDTH
     if not membership.observers or columns < 1 or box.height <= _TEXT_ROWS:
         if box.height and scene.view.nodes:
-            frame.runs(box.x, box.y, summarize_unhealthy_nodes(membership, box.width))
+            frame.write_spans(box.x, box.y, summarize_unhealthy_nodes(membership, box.width))
         return
     names, observers = list(scene.view.nodes), list(membership.observers)
     groups = group_nodes_to_fit(names, observers, columns, box.height - _TEXT_ROWS)
@@ -71,7 +71,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
         name = fit(groups.columns[column][0], 9)
         if x + column * step + text_width(name) < right - 3:
             frame.text(x + column * step, box.y + 1, name, "faint")
-    frame.right(right, box.y + 1, "lag", "muted")
+    frame.text_right(right, box.y + 1, "lag", "muted")
     y = box.y + 2
     for row in groups.rows:
         label = first_fitting([f"{row[0]}–{row[-1]}"] * (len(row) > 1), _LABEL_WIDTH - 1)
@@ -79,17 +79,17 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
         frame.text(box.x, y, label, "selection" if scene.selected in row else "title", bold=True)
         _paint_cells(frame, scene, Box(x, y, step, 1), row, groups)
         since = min((at for name in row if (at := membership.stale_since(name))), default=0)
-        frame.right(
+        frame.text_right(
             right, y, age(scene.now - since) if since else "–", "warn" if since else "faint"
         )
         if len(row) == 1:
-            frame.hit(box.x, y, box.width, 1, row[0])
+            frame.add_hitbox(box.x, y, box.width, 1, row[0])
         y += 1
     for column, members in enumerate(groups.columns):
         if scene.selected is not None and scene.selected in members:
             frame.text(x + column * step, y, "^" if scene.glyphs == "ascii" else "▴", "selection")
             frame.text(box.x, y, fit(scene.selected, _LABEL_WIDTH - 1), "selection", bold=True)
-    frame.runs(box.x, y + 1, summarize_unhealthy_nodes(membership, box.width))
+    frame.write_spans(box.x, y + 1, summarize_unhealthy_nodes(membership, box.width))
 
 
 def _group_size_captions(scene: Scene, groups: NodeGroups) -> list[str]:
@@ -104,7 +104,7 @@ def _group_size_captions(scene: Scene, groups: NodeGroups) -> list[str]:
 def _paint_cells(
     frame: Frame, scene: Scene, first_cell: Box, row_nodes: tuple[NodeId, ...], groups: NodeGroups
 ) -> None:
-    glyphs, membership = SETS[scene.glyphs], agreement(scene.view, scene.now)
+    glyphs, membership = SETS[scene.glyphs], member_agreement(scene.view, scene.now)
     differing = {
         name
         for observer in row_nodes
@@ -145,7 +145,7 @@ def summarize_unhealthy_nodes(membership: Agreement, width: int) -> StyledText:
     for name, subject in membership.subjects.items():
         if subject.majority is not None and subject.majority.state is not MemberState.ALIVE:
             by_state.setdefault(subject.majority.state.name.lower(), []).append(name)
-    states = "; ".join(f"{listed(names)} {word}" for word, names in by_state.items())
+    states = "; ".join(f"{join_spaced(names)} {word}" for word, names in by_state.items())
     majority = f"majority view: {states or 'all nodes alive'}"
     text = majority if membership.observers else "no node reports"
     return [(fit(text, width), "warn" if states else "muted")]

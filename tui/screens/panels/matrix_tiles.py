@@ -11,16 +11,16 @@ from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
-from tui.screens.panels.members_table import followed_master_cell
-from tui.screens.panels.parts import node_name_colour, paint_master_mark, state_glyph
-from tui.status.state.agreement import Agreement, agreement, disagrees_with_majority
+from tui.screens.panels.members_table import current_master_cell
+from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
+from tui.status.state.agreement import Agreement, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
-from tui.status.state.member_views import count_matching_views, seen_alive_by
+from tui.status.state.member_views import alive_votes_and_peer_count, count_matching_views
 from tui.status.state.system import engine_info, has_suspect_state
-from tui.view.format import abbreviate_name, abbreviate_names, listed
+from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
 from tui.view.model import NodeView
-from tui.view.text_width import clip, clip_end, text_width
+from tui.view.text_width import clip, fitting_suffix, text_width
 
 FIXED_ROWS: Final = 4
 """Rows of the panel besides the tiles: the border, the column names and the column totals."""
@@ -66,7 +66,8 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
     short = abbreviate_names(names, width)
     if width <= 3 and (not short or any("…" in label for label in short.values())):
         return {
-            name: clip_end(name.partition("@")[0].lstrip(ascii_letters), width) or clip(name, width)
+            name: fitting_suffix(name.partition("@")[0].lstrip(ascii_letters), width)
+            or clip(name, width)
             for name in names
         }
     return short or {name: abbreviate_name(name, width) for name in names}
@@ -74,9 +75,9 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
 
 def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the matrix. If a tile for each pair of nodes doesn't fit, neighbouring nodes share cells."""
-    membership = agreement(scene.view, scene.now)
+    membership = member_agreement(scene.view, scene.now)
     grid = _fit_matrix_geometry(scene, box.inset(2, 1))
-    status, role = _agreement_status(scene, membership)
+    status, role = _view_agreement_label(scene, membership)
     inner = paint_panel(
         frame,
         box,
@@ -84,7 +85,7 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
         subtitle="each row is one node's view" if grid is not None else "",
         status=status,
         status_role=role,
-        legend=_legend(scene, membership, tiled=grid is not None),
+        legend=_matrix_legend(scene, membership, one_tile_per_node=grid is not None),
     )
     if grid is None:
         paint_grouped_matrix(frame, scene, inner, membership)
@@ -94,8 +95,8 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     for row, node in enumerate(scene.view.nodes.values()):
         y = grid.top + 1 + row * grid.step_y
         _paint_row(frame, scene, grid, y, node, labels[node.name])
-        frame.hit(inner.x, y, inner.width, grid.step_y, node.name)
-    _paint_totals(frame, scene, grid, membership)
+        frame.add_hitbox(inner.x, y, inner.width, grid.step_y, node.name)
+    _paint_alive_counts(frame, scene, grid, membership)
 
 
 def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
@@ -121,9 +122,9 @@ def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
     )
 
 
-def _agreement_status(scene: Scene, membership: Agreement) -> StyledVariants:
+def _view_agreement_label(scene: Scene, membership: Agreement) -> StyledVariants:
     if membership.sides:
-        sides = " | ".join(listed(side, 4) for side in membership.sides)
+        sides = " | ".join(join_spaced(side, 4) for side in membership.sides)
         return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
     count = len(membership.observers)
     if count < 2:
@@ -134,7 +135,9 @@ def _agreement_status(scene: Scene, membership: Agreement) -> StyledVariants:
     return [f"{largest} of {count} views agree" if largest > 1 else "all views differ"], "warn"
 
 
-def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledText]:
+def _matrix_legend(
+    scene: Scene, membership: Agreement, *, one_tile_per_node: bool
+) -> list[StyledText]:
     """Return the legend of the membership matrix. The legend always explains the system's
     main states. Other symbols are explained only if they appear.
     """
@@ -147,17 +150,21 @@ def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledT
     beliefs = (belief for name in membership.observers for belief in nodes[name].beliefs.values())
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
-    if any(s.dissent for name in membership.observers for s in membership.seen_by(name).values()):
+    if any(
+        s.dissent
+        for name in membership.observers
+        for s in membership.opinions_on_side_of(name).values()
+    ):
         reference = "its side" if membership.network_groups else "majority"
         entries.append((glyphs.differs, "warn", f"differs from {reference}"))
-    if tiled and len(membership.observers) < len(nodes):
+    if one_tile_per_node and len(membership.observers) < len(nodes):
         entries.append((glyphs.silent, "faint", "no report"))
     rows = [nodes[name].beliefs for name in membership.observers]
     if any(len(row) < len(nodes) - 1 for row in rows):
         entries.append((glyphs.joining, "joining", "unknown"))
-    if any(membership.state(name) is MemberState.LEFT for name in nodes):
+    if any(membership.majority_state(name) is MemberState.LEFT for name in nodes):
         entries.append((glyphs.left, "muted", "left"))
-    counts = tiled and engine_info(scene.view) is None
+    counts = one_tile_per_node and engine_info(scene.view) is None
     if counts and any(belief.incarnation for row in rows for belief in row.values()):
         entries.append(("#", "", "incarnation"))
     return [[(symbol, role), (f" {word}", "muted")] for symbol, role, word in entries]
@@ -185,11 +192,11 @@ def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
         _paint_centred(frame, grid, column, grid.top, labels[name], role, bold=True)
     if grid.follows_x:
         frame.text(grid.follows_x, grid.top, "follows", "muted")
-    frame.right(grid.right, grid.top, "agrees with" if grid.roomy else "agrees", "muted")
+    frame.text_right(grid.right, grid.top, "agrees with" if grid.roomy else "agrees", "muted")
 
 
 def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, label: str) -> None:
-    membership, middle = agreement(scene.view, scene.now), y + (grid.step_y - 1) // 2
+    membership, middle = member_agreement(scene.view, scene.now), y + (grid.step_y - 1) // 2
     reporting, selected = node.name in membership.observers, node.name == scene.selected
     x = grid.left + (2 if grid.follows_x else 0)
     if selected:
@@ -197,33 +204,37 @@ def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, 
     role = "selection" if selected else "title" if reporting else "faint"
     frame.text(x, middle, label, role, bold=True)
     if grid.follows_x:
-        paint_master_mark(frame, scene, grid.left, middle, node)
-        master, role = followed_master_cell(scene, node)
+        paint_master_symbol(frame, scene, grid.left, middle, node)
+        master, role = current_master_cell(scene, node)
         frame.text(grid.follows_x, middle, fit(master, _FOLLOWS_WIDTH), role)
     for column, other in enumerate(scene.view.nodes):
-        tile = _tile(scene, node, other, membership)
+        tile = _peer_state_tile(scene, node, other, membership)
         _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
     others = len(membership.observers) - 1
     if reporting and others:
         matching = count_matching_views(scene.view, membership)[node.name]
         text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
-        frame.right(grid.right, middle, text, "" if matching == others else "warn")
+        frame.text_right(grid.right, middle, text, "" if matching == others else "warn")
     elif reporting:
-        frame.right(grid.right, middle, "–", "faint")
+        frame.text_right(grid.right, middle, "–", "faint")
     else:
         process = {"gone": "down", "paused": "paused"}.get(node.process, "silent")
-        frame.right(grid.right, middle, "left" if has_left(node, membership) else process, "faint")
+        frame.text_right(
+            grid.right, middle, "left" if has_left(node, membership) else process, "faint"
+        )
 
 
-def _tile(scene: Scene, node: NodeView, other: NodeId, membership: Agreement) -> _Tile:
+def _peer_state_tile(
+    scene: Scene, observer: NodeView, peer: NodeId, membership: Agreement
+) -> _Tile:
     glyphs = SETS[scene.glyphs]
-    if other == node.name:
+    if peer == observer.name:
         return _Tile(("self", glyphs.left), "faint")
-    if node.name not in membership.observers:
-        symbol = glyphs.left if has_left(node, membership) else glyphs.silent
+    if observer.name not in membership.observers:
+        symbol = glyphs.left if has_left(observer, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
-    odd = disagrees_with_majority(node, membership.seen_by(node.name)[other])
-    belief = node.beliefs.get(other)
+    odd = disagrees_with_majority(observer, membership.opinions_on_side_of(observer.name)[peer])
+    belief = observer.beliefs.get(peer)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
     symbol, role = state_glyph(glyphs, belief.state)
@@ -261,7 +272,7 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
         frame.text(x - 1, middle, SETS[scene.glyphs].differs, "warn", bold=True)
 
 
-def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, membership: Agreement) -> None:
+def _paint_alive_counts(frame: Frame, scene: Scene, grid: _Grid, membership: Agreement) -> None:
     """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
     the column's node alive. The row is omitted if the numbers don't fit.
     """
@@ -271,7 +282,7 @@ def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, membership: Agreement
         return
     frame.text(grid.left, y, "seen alive" if grid.roomy else "alive", "muted")
     for column, name in enumerate(scene.view.nodes):
-        alive, others = seen_alive_by(scene.view, membership, name)
+        alive, others = alive_votes_and_peer_count(scene.view, membership, name)
         text = first_fitting(
             [f"{alive} of {others}", f"{alive}/{others}", f"{alive}"], grid.tile_width
         )

@@ -18,17 +18,26 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.axis import TimeAxis
-from tui.draw.frame import ColourRole, Frame, Ink, Jump, StyledSpan, StyledText, ink_at, ink_index
+from tui.draw.frame import (
+    CellStyle,
+    ColourRole,
+    Frame,
+    ScreenLink,
+    StyledSpan,
+    StyledText,
+    intern_style,
+    style_by_id,
+)
 from tui.draw.panel import Box, first_fitting
-from tui.draw.sparkline import paint_spark, spark
+from tui.draw.sparkline import paint_sparkline, sparkline_text
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.parts import paint_master_mark, state_glyph
+from tui.screens.panels.parts import paint_master_symbol, state_glyph
 from tui.screens.panels.ring_state import ring_state
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import master_label_of
-from tui.status.state.agreement import Agreement, agreement, is_live, is_node_monitored
+from tui.status.state.agreement import Agreement, is_live, is_node_monitored, member_agreement
 from tui.status.state.coverage import (
     NodeState,
     common_ring,
@@ -36,7 +45,7 @@ from tui.status.state.coverage import (
     state_of,
 )
 from tui.status.state.masters import architecture_of
-from tui.status.state.system import engine_info, reports
+from tui.status.state.system import engine_info, reports_metric
 from tui.view.format import abbreviate_names, age, short_number
 from tui.view.model import NodeView
 from tui.view.series import (
@@ -45,9 +54,9 @@ from tui.view.series import (
     node_series,
     operations_per_second,
     recent_samples,
-    slowest_us,
+    worst_p99_us,
 )
-from tui.view.text_width import clip_end, text_width
+from tui.view.text_width import fitting_suffix, text_width
 
 LATE_US: Final = 1_500_000
 """Time without a message from a node after which the delay is highlighted."""
@@ -77,7 +86,7 @@ class Members(NamedTuple):
 
 
 def summarize_members(scene: Scene, name_width: int) -> Members:
-    view, membership = scene.view, agreement(scene.view, scene.now)
+    view, membership = scene.view, member_agreement(scene.view, scene.now)
     states = {name: state_of(node, membership, scene.now) for name, node in view.nodes.items()}
     ring = common_ring(view.nodes, scene.now)
     partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
@@ -93,10 +102,10 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
 
 
 def _truncate_start(name: str, width: int) -> str:
-    return name if text_width(name) <= width else f"…{clip_end(name, width - 1)}"
+    return name if text_width(name) <= width else f"…{fitting_suffix(name, width - 1)}"
 
 
-def followed_master_cell(scene: Scene, node: NodeView) -> StyledSpan:
+def current_master_cell(scene: Scene, node: NodeView) -> StyledSpan:
     """Return a table cell that names a node's current master and election term. The result is the
     text and its colour role.
     """
@@ -108,8 +117,8 @@ def followed_master_cell(scene: Scene, node: NodeView) -> StyledSpan:
 
 def state_label(members: Members, name: NodeId) -> StyledText:
     state = members.states[name]
-    role = "muted" if state.healthy else state.role
-    return [(state.glyph(members.scene.glyphs), state.role), (f" {state.label}", role)]
+    role = "muted" if state.healthy else state.theme_role
+    return [(state.glyph(members.scene.glyphs), state.theme_role), (f" {state.label}", role)]
 
 
 def hint_count(node: NodeView) -> int:
@@ -118,17 +127,17 @@ def hint_count(node: NodeView) -> int:
 
 def paint_row_background(frame: Frame, members: Members, name: NodeId, row: Box) -> None:
     """Tint the row of a failed or selected node, and make it a click target."""
-    role = members.states[name].role
+    role = members.states[name].theme_role
     selected = name == members.scene.selected
     tint = {"dead": "bad.bg", "suspect": "warn.bg"}.get(role, "selected.bg" if selected else "")
     if tint and 0 <= row.y < frame.height:
         inks = frame.inks[row.y]
         for x in range(max(0, row.x), min(row.right, frame.width)):
-            ink = ink_at(inks[x])
+            ink = style_by_id(inks[x])
             if not ink.bg:
                 front = "muted" if ink.fg == "faint" else ink.fg
-                inks[x] = ink_index(Ink(front, tint, ink.bold, ink.mark))
-    frame.hit(*row, name)
+                inks[x] = intern_style(CellStyle(front, tint, ink.bold, ink.mark))
+    frame.add_hitbox(*row, name)
 
 
 def paint_node_name(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> None:
@@ -150,13 +159,13 @@ class _Column(NamedTuple):
 
 
 @lru_cache(maxsize=8)
-def _subject_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, ...]:
+def _peer_column_headings(names: tuple[NodeId, ...], *, prefer_names: bool) -> tuple[str, ...]:
     """Return a heading of at most three columns for each node.
 
-    If `named` is true, a heading is the node's short name if all names have one. Otherwise it is
+    If `prefer_names` is true, a heading is the node's short name if all names have one. Otherwise it is
     the number in the node's name or, if the names have no distinct numbers, the node's position.
     """
-    short = abbreviate_names(names, 3) if named else {}
+    short = abbreviate_names(names, 3) if prefer_names else {}
     if short and all("…" not in label for label in short.values()):
         return tuple(short.values())
     digits = [_LAST_NUMBER.search(name.partition("@")[0]) for name in names]
@@ -167,7 +176,9 @@ def _subject_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, .
     return tuple(str((index + 1) % 10) for index in range(len(names)))
 
 
-def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeView) -> StyledText:
+def _peer_states_cell(
+    headings: tuple[str, ...], indent: str, members: Members, node: NodeView
+) -> StyledText:
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     marks: StyledText = [(indent, "")] if indent else []
     for heading, (name, subject) in zip(headings, members.scene.view.nodes.items(), strict=True):
@@ -193,12 +204,12 @@ def _seen_alive_by_cell(members: Members, node: NodeView) -> StyledText:
 
 
 def _master_cell(members: Members, node: NodeView) -> StyledText:
-    return [followed_master_cell(members.scene, node)]
+    return [current_master_cell(members.scene, node)]
 
 
 def _replica_count_cell(members: Members, node: NodeView) -> StyledText:
     state = members.states[node.name]
-    return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.role)]
+    return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.theme_role)]
 
 
 def _count_cell(
@@ -222,7 +233,7 @@ def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
 
 def _p99_latency_cell(members: Members, node: NodeView) -> StyledText:
     samples = recent_samples(node, members.scene.now) if is_live(node, members.scene.now) else []
-    slowest = max(map(slowest_us, samples), default=0)
+    slowest = max(map(worst_p99_us, samples), default=0)
     return [(short_number(slowest / 1000), "")] if slowest else [("–", "faint")]
 
 
@@ -231,25 +242,29 @@ def _applicable_columns(members: Members, width: int) -> Iterator[_Column]:
     view = members.scene.view
     count, kind = len(view.nodes), architecture_of(view)
     is_external, room = engine_info(view) is not None, max(14, width // 3)
-    headings = _subject_headings(tuple(view.nodes), named=is_external) if count <= room else ()
+    headings = (
+        _peer_column_headings(tuple(view.nodes), prefer_names=is_external) if count <= room else ()
+    )
     if count > 1 and headings and len(title := " ".join(headings)) < room:
         lead = "sees " * is_external
-        yield _Column(lead + title, partial(_views, headings, " " * len(lead)), "matrix", False)
+        yield _Column(
+            lead + title, partial(_peer_states_cell, headings, " " * len(lead)), "matrix", False
+        )
     elif count > 1:
         yield _Column("seen alive by", _seen_alive_by_cell, "matrix")
     if members.has_masters:
         yield _Column("master", _master_cell, None, False)
     if members.replicas and engine_info(view) is None:
         yield _Column("replicas", _replica_count_cell, "ring")
-    if reports(view, "hints") and kind == "masterless":
+    if reports_metric(view, "hints") and kind == "masterless":
         yield _Column("hints", partial(_count_cell, hint_count, "warn"), "node")
-    if reports(view, "hints") and kind == "primary":
+    if reports_metric(view, "hints") and kind == "primary":
         yield _Column("queue", partial(_count_cell, lambda node: node.queue, "warn"), "node")
-    if reports(view, "keys"):
+    if reports_metric(view, "keys"):
         yield _Column("   keys", partial(_count_cell, lambda node: node.keys, ""))
-    if reports(view, "heard"):
+    if reports_metric(view, "heard"):
         yield _Column("last heard", _last_heard_cell)
-    if reports(view, "latencies"):
+    if reports_metric(view, "latencies"):
         yield _Column("p99 ms", _p99_latency_cell)
 
 
@@ -266,8 +281,8 @@ def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
     frame.text(x, box.y, "state", "faint")
     for y, node in enumerate(nodes, box.y + 1):
         paint_node_name(frame, members, node.name, box.x, y)
-        paint_master_mark(frame, scene, box.x + members.name_width + 1, y, node)
-        frame.runs(x, y, state_label(members, node.name))
+        paint_master_symbol(frame, scene, box.x + members.name_width + 1, y, node)
+        frame.write_spans(x, y, state_label(members, node.name))
     state_width = max(_width_of(state_label(members, name)) for name in names)
     x += max(9 if engine_info(scene.view) is None else 0, state_width) + 1
     reserved = _HISTORY_MIN if engine_info(scene.view) is None else _DETAILS_MIN
@@ -278,7 +293,7 @@ def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
             continue
         _paint_column(frame, column, cells, names, Box(x, box.y, width, box.height))
         x += width + _GAP
-    paint_history(frame, members, Box(x, box.y + 1, box.right - x, len(nodes)), nodes, box.y)
+    paint_history_column(frame, members, Box(x, box.y + 1, box.right - x, len(nodes)), nodes, box.y)
     for y, name in enumerate(names, box.y + 1):
         paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
 
@@ -291,15 +306,15 @@ def _paint_column(
     )
     for y, (name, cell) in enumerate(zip(names, cells, strict=True), box.y + 1):
         x = box.right - _width_of(cell) if column.align_right else box.x
-        frame.runs(x, y, cell)
+        frame.write_spans(x, y, cell)
         if column.link is not None:
-            frame.hit(x, y, _width_of(cell), 1, Jump(column.link, name))
+            frame.add_hitbox(x, y, _width_of(cell), 1, ScreenLink(column.link, name))
 
 
 # --- the remaining width --------------------------------------------------------------------------
 
 
-def paint_history(
+def paint_history_column(
     frame: Frame, members: Members, box: Box, nodes: Sequence[NodeView], title_row: int | None
 ) -> None:
     """Draw each node's recent history or details in the remaining width of its row. `title_row` is
@@ -314,7 +329,7 @@ def paint_history(
             frame.text(box.x, y, _join_details_to_fit(scene, node, box.width), "muted")
     elif architecture_of(scene.view) in _ELECTED:
         titles = (f"acted as master, last {span_s} s", "acted as master", "as master")
-        _paint_master_terms(frame, scene, box, nodes, span_s * 1_000_000)
+        _paint_leadership_timeline(frame, scene, box, nodes, span_s * 1_000_000)
     else:
         titles = (f"ops/s, last {span_s} s", "ops/s")
         unit = "/s" if title_row is None else ""
@@ -328,7 +343,7 @@ def _history_span_s(scene: Scene) -> int:
     return next((span for span in _SPANS_S if scene.now - first >= span * 1_000_000), 1)
 
 
-def _rate(scene: Scene, node: NodeView) -> str:
+def _format_ops_rate(scene: Scene, node: NodeView) -> str:
     samples = recent_samples(node, scene.now) if is_live(node, scene.now) else []
     return short_number(mean(list(map(operations_per_second, samples)))) if samples else ""
 
@@ -337,7 +352,7 @@ def _paint_rate_sparklines(
     frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int, unit: str
 ) -> None:
     """Draw a sparkline and the current rate for each node. The sparklines share one scale."""
-    rates = [_rate(scene, node) for node in nodes]
+    rates = [_format_ops_rate(scene, node) for node in nodes]
     rate_width = max(3, *map(len, rates)) + len(unit)
     if box.width < rate_width:
         return
@@ -350,13 +365,17 @@ def _paint_rate_sparklines(
         if not is_node_monitored(scene.view, node.name):
             frame.text(box.x, y, first_fitting(("not sampled",), box.width), "faint")
             continue
-        paint_spark(
-            frame, (box.x, y), spark(history, 1.5 * top, scene.glyphs), "band", scene.glyphs
+        paint_sparkline(
+            frame,
+            (box.x, y),
+            sparkline_text(history, 1.5 * top, scene.glyphs),
+            "band",
+            scene.glyphs,
         )
-        frame.right(box.right, y, f"{rate}{unit}" if rate else "–", "" if rate else "faint")
+        frame.text_right(box.right, y, f"{rate}{unit}" if rate else "–", "" if rate else "faint")
 
 
-def _paint_master_terms(
+def _paint_leadership_timeline(
     frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int
 ) -> None:
     """Draw when each node acted as master. Periods with two simultaneous masters are drawn as full
@@ -387,7 +406,7 @@ def node_details(scene: Scene, node: NodeView) -> list[str]:
     details = [f"{key}={value}" for key, value in node.tags.items()]
     if is_live(node, scene.now):
         details += [f"{display_label(label)} {value}" for label, value in node.extras]
-        if reports(scene.view, "operations") and (rate := _rate(scene, node)):
+        if reports_metric(scene.view, "operations") and (rate := _format_ops_rate(scene, node)):
             details.append(f"{rate} ops/s")
     if node.gossip not in ("", UNKNOWN_ADDRESS) and (
         node.telling is None or not node.telling.metrics

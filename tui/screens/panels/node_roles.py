@@ -9,7 +9,7 @@ from tui.scene import Scene
 from tui.screens.panels.ring_state import (
     choose_visible_nodes,
     has_masters,
-    master_term,
+    master_role_name,
     node_labels,
     ring_state,
 )
@@ -36,24 +36,28 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         text_role, fill = ("badge", "selection") if selected else ("title", "")
         frame.text(inner.x, y, labels[name], text_role, bg=fill, bold=True)
         x = inner.x + label_width + 2
-        frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.label}", node_state.role)
+        frame.text(
+            x, y, f"{node_state.glyph(scene.glyphs)} {node_state.label}", node_state.theme_role
+        )
         x += word_width + 4
         node = scene.view.nodes.get(name)
         if node is None or not is_live(node, scene.now):
             variants, role = ["not reporting"], "faint"
         elif led:
-            variants, role = _role_text_and_colour(scene, node, labels)
+            variants, role = _describe_leadership_role(scene, node, labels)
         else:
-            variants, role = _peer_text_and_colour(node, labels)
+            variants, role = _describe_reachable_peers(node, labels)
         frame.text(x, y, first_fitting(variants, inner.right - x), role)
-        frame.hit(inner.x, y, inner.width, 1, name)
+        frame.add_hitbox(inner.x, y, inner.width, 1, name)
     if len(names) < min(len(state.states), inner.height):
         more = counted(len(state.states) - len(names), "more node")
         frame.text(inner.x, inner.y + len(names), first_fitting([more], inner.width), "faint")
 
 
-def _role_text_and_colour(scene: Scene, node: NodeView, labels: dict[str, str]) -> StyledVariants:
-    rule, word = node.rule, master_term(scene)
+def _describe_leadership_role(
+    scene: Scene, node: NodeView, labels: dict[str, str]
+) -> StyledVariants:
+    rule, word = node.rule, master_role_name(scene)
     if not rule.leads and not rule.master:
         return [f"has no {word}", f"no {word}"], "bad"
     master = scene.view.nodes.get(rule.master)
@@ -63,7 +67,7 @@ def _role_text_and_colour(scene: Scene, node: NodeView, labels: dict[str, str]) 
     return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""
 
 
-def _peer_text_and_colour(node: NodeView, labels: dict[str, str]) -> StyledVariants:
+def _describe_reachable_peers(node: NodeView, labels: dict[str, str]) -> StyledVariants:
     beliefs = {peer: b.state for peer, b in node.beliefs.items() if b.state is not MemberState.LEFT}
     lost = [NodeId(labels.get(p, p)) for p, state in beliefs.items() if state > MemberState.ALIVE]
     text = f"sees {len(beliefs) - len(lost)} of {counted(len(beliefs), 'peer')}"

@@ -7,7 +7,7 @@ partitions per column, each has half of the cell.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -16,14 +16,14 @@ from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.node_box import Condition
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, TextVariants, first_fitting, paint_panel
 from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.node_roles import paint_roles_panel
 from tui.screens.panels.ring_state import (
     RingState,
     choose_visible_nodes,
-    followed_key_location,
+    highlighted_key_location,
     node_labels,
     ring_state,
 )
@@ -91,10 +91,10 @@ def ownership_panel_size(scene: Scene) -> tuple[int, int]:
 
 def paint_ownership_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the Ownership table, or the role of each node if the cluster has no partitions."""
-    paint_ownership(frame, scene, box, followed_key_location(scene))
+    paint_ownership(frame, scene, box, highlighted_key_location(scene))
 
 
-def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | None) -> None:
+def paint_ownership(frame: Frame, scene: Scene, box: Box, highlighted: Location | None) -> None:
     """Draw the Ownership panel with the column of one partition highlighted."""
     state = ring_state(scene)
     ring = state.table
@@ -117,24 +117,31 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     has_two_rings = state.owned != partitions_by_node(ring)
     if has_two_rings and height < len(labels) + 2:  # The caption has no room.
         status = ["one ring per side"]
-    subtitle, legend = "the ring, unrolled" if state.has_ring else "", _legend(scene, ring, grid)
+    subtitle, legend = (
+        "the ring, unrolled" if state.has_ring else "",
+        _ownership_legend(scene, ring, grid),
+    )
     paint_panel(frame, box, "Ownership", subtitle=subtitle, status=status, legend=legend)
     if height < 2 or room < 8 or min(box.x, box.y) < 0:
         return
     members = [name for name in state.states if name in labels]
-    names = choose_visible_nodes(scene, members, height - 1, marked.replicas if marked else ())
-    rows = tuple(_row(scene, state, ring, name, labels[name]) for name in names)
+    names = choose_visible_nodes(
+        scene, members, height - 1, highlighted.replicas if highlighted else ()
+    )
+    rows = tuple(_build_node_row(scene, state, ring, name, labels[name]) for name in names)
     notes = _caption_variants(ring, grid, len(members) - len(names))
     if len(names) == len(members) and has_two_rings:
         notes = "Each side has its own ring, and a row shows the node's own.", "one ring per side"
-    partition = marked.partition if marked else None
+    partition = highlighted.partition if highlighted else None
     table = _draw_table(grid, rows, partition, notes, scene.glyphs, width, height)
     frame.paste(table, box.x + 2, box.y + 1)
     for index, name in enumerate(names):
-        frame.hit(box.x + 2, box.y + 2 + index, width, 1, name)
+        frame.add_hitbox(box.x + 2, box.y + 2 + index, width, 1, name)
 
 
-def _row(scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str) -> _Row:
+def _build_node_row(
+    scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str
+) -> _Row:
     node, owned = scene.view.nodes.get(name), state.owned[name]
     copied = owned - primary_partitions_by_node(ring)[name] if ring.led else frozenset[int]()
     filling = frozenset(node.filling_partitions if node else ())
@@ -145,7 +152,7 @@ def _replica_symbol(glyphs: GlyphSet) -> str:
     return "=" if glyphs == "ascii" else "□"
 
 
-def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[StyledText]:
+def _ownership_legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[StyledText]:
     entries: list[tuple[str, str, str]] = []
     if ring.led:
         entries += [("■", "band", "master"), (_replica_symbol(scene.glyphs), "band", "replica")]
@@ -156,10 +163,10 @@ def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[StyledText]:
     return [[(mark, role), (f" {text}", "muted")] for mark, role, text in entries]
 
 
-def _caption_variants(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
+def _caption_variants(ring: RingTable, grid: _Grid, hidden_node_count: int) -> TextVariants:
     """Return the caption below the table, in several lengths."""
-    if hidden:
-        more = counted(hidden, "more node")
+    if hidden_node_count:
+        more = counted(hidden_node_count, "more node")
         return f"{more}; a selected node is always listed", more
     marks = counted(ring.replicas, "mark")
     if ring.led or grid.per_column > 1:
@@ -186,7 +193,9 @@ def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) 
 
 
 @lru_cache(maxsize=4)
-def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: int) -> Frame:
+def _draw_ownership_cells(
+    grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: int
+) -> Frame:
     frame = Frame(width, len(rows))
     for y, row in enumerate(rows):
         if row.selected:
@@ -205,13 +214,15 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
     return frame
 
 
-def _paint_replica_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
+def _paint_replica_count(frame: Frame, x: int, y: int, row: _Row, total_replicas: int) -> None:
     """Draw the number of replicas that a node stores. The wording depends only on the available
     width, so all rows match.
     """
     text, room, down = f"{len(row.owned):>3}", frame.width - x - 1, row.condition == "down"
     if room >= len("000 replicas, 100.0% of all"):
-        text += " replicas, " + ("unreachable" if down else f"{len(row.owned) / total:.1%} of all")
+        text += " replicas, " + (
+            "unreachable" if down else f"{len(row.owned) / total_replicas:.1%} of all"
+        )
     elif room >= len("000 replicas"):
         text += " replicas"
     frame.text(x, y, first_fitting([text], room), "bad" if down else "muted")
@@ -221,34 +232,42 @@ def _paint_replica_count(frame: Frame, x: int, y: int, row: _Row, total: int) ->
 def _draw_table(
     grid: _Grid,
     rows: tuple[_Row, ...],
-    marked: int | None,
-    notes: Sequence[str],
+    highlighted_partition: int | None,
+    caption: TextVariants,
     glyphs: GlyphSet,
     width: int,
     height: int,
 ) -> Frame:
     frame = Frame(width, height)
-    _paint_scale(frame, grid, marked)
-    frame.paste(_draw_marks(grid, rows, glyphs, width), 0, 1)
-    if marked is not None:
+    _paint_partition_axis(frame, grid, highlighted_partition)
+    frame.paste(_draw_ownership_cells(grid, rows, glyphs, width), 0, 1)
+    if highlighted_partition is not None:
         for y, row in enumerate(rows, start=1):
-            mark, role = _ownership_symbol(row, [marked], glyphs)
-            if marked in row.owned and row.condition != "down" and marked not in row.filling:
+            mark, role = _ownership_symbol(row, [highlighted_partition], glyphs)
+            if (
+                highlighted_partition in row.owned
+                and row.condition != "down"
+                and highlighted_partition not in row.filling
+            ):
                 mark, role = KEY_MARK, "accent"
-            frame.text(grid.partition_x(marked), y, mark, role, bg="bar.bg", bold=True)
-    frame.text(grid.left, len(rows) + 1, first_fitting(notes, width - grid.left), "faint")
+            frame.text(
+                grid.partition_x(highlighted_partition), y, mark, role, bg="bar.bg", bold=True
+            )
+    frame.text(grid.left, len(rows) + 1, first_fitting(caption, width - grid.left), "faint")
     return frame
 
 
-def _paint_scale(frame: Frame, grid: _Grid, marked: int | None) -> None:
+def _paint_partition_axis(frame: Frame, grid: _Grid, highlighted_partition: int | None) -> None:
     """Draw partition numbers along the Ownership table. The highlighted column is labelled first.
     The first, last and quarter positions are labelled where there is room.
     """
     size = grid.slots // grid.partitions or 1
     quarters = [0, grid.partitions - 1, *(grid.partitions * n // 4 for n in (2, 1, 3))]
-    for partition in quarters if marked is None else [marked, *quarters]:
+    for partition in (
+        quarters if highlighted_partition is None else [highlighted_partition, *quarters]
+    ):
         number = partition * size + (size - 1 if partition == grid.partitions - 1 else 0)
-        text = KEY_MARK if partition == marked and grid.slots else str(number)
+        text = KEY_MARK if partition == highlighted_partition and grid.slots else str(number)
         x = min(grid.partition_x(partition), max(grid.left, grid.right_edge_x - len(text)))
         if not "".join(frame.chars[0][x - 1 : x + len(text) + 1]).strip():
-            frame.text(x, 0, text, "accent" if partition == marked else "faint")
+            frame.text(x, 0, text, "accent" if partition == highlighted_partition else "faint")

@@ -12,10 +12,10 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import ColourRole, Frame, Jump, StyledSpan
+from tui.draw.frame import ColourRole, Frame, ScreenLink, StyledSpan
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import state_of
 from tui.status.state.masters import master_status_of
 from tui.view.model import EventLine, NodeView
@@ -24,7 +24,7 @@ TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "
 
 
 @lru_cache(maxsize=64)
-def _parse_filter_terms(filter_text: str) -> tuple[tuple[str, bool], ...]:
+def _parse_terms_with_is_required(filter_text: str) -> tuple[tuple[str, bool], ...]:
     words = (word for word in filter_text.lower().split() if word != "!")
     return tuple((word.removeprefix("!"), not word.startswith("!")) for word in words)
 
@@ -34,7 +34,9 @@ def matches_filter(filter_text: str, text: str) -> bool:
     if not filter_text:
         return True
     text = text.lower()
-    return all((word in text) == required for word, required in _parse_filter_terms(filter_text))
+    return all(
+        (word in text) == required for word, required in _parse_terms_with_is_required(filter_text)
+    )
 
 
 def filtered_lines(scene: Scene, lines: Iterable[EventLine]) -> list[EventLine]:
@@ -49,7 +51,7 @@ def filtered_nodes(scene: Scene) -> list[NodeView]:
     nodes = list(scene.view.nodes.values())
     if not scene.filter:
         return nodes
-    membership = agreement(scene.view, scene.now)
+    membership = member_agreement(scene.view, scene.now)
     return [
         node for node in nodes
         if matches_filter(
@@ -59,7 +61,7 @@ def filtered_nodes(scene: Scene) -> list[NodeView]:
     ]  # fmt: skip
 
 
-def hidden(visible: int, total: int) -> str:
+def hidden_rows_text(visible: int, total: int) -> str:
     """Describe how many rows the filter hides, or return an empty string if it hides none."""
     return f"{total - visible:,} of {total:,} hidden" if visible < total else ""
 
@@ -98,7 +100,7 @@ def state_glyph(glyphs: Glyphs, state: MemberState) -> StyledSpan:
             return glyphs.left, "muted"
 
 
-def paint_master_mark(frame: Frame, scene: Scene, x: int, y: int, node: NodeView) -> None:
+def paint_master_symbol(frame: Frame, scene: Scene, x: int, y: int, node: NodeView) -> None:
     """Draw the master symbol for a node that is acting as master. A node that was master when it
     last reported gets a different symbol.
     """
@@ -109,11 +111,11 @@ def paint_master_mark(frame: Frame, scene: Scene, x: int, y: int, node: NodeView
         frame.text(x, y, shape, "crown" if leads == "acting" else "muted", bold=True)
 
 
-def link_for_event_line(scene: Scene, line: EventLine) -> Jump:
+def link_for_event_line(scene: Scene, line: EventLine) -> ScreenLink:
     """Return the link for a log line. The link opens the Messages tab at the time of the logged
     event.
     """
-    return Jump("flow", line.node if line.node in scene.view.nodes else None, at=line.at)
+    return ScreenLink("flow", line.node if line.node in scene.view.nodes else None, at=line.at)
 
 
 MAILBOX_LONG: Final = 1_000

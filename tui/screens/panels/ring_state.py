@@ -13,13 +13,19 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.node_box import Condition
 from tui.scene import Scene
-from tui.screens.panels.followed import followed_key
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import NodeState, StateName, common_ring, node_states, side_ring
+from tui.screens.panels.followed import highlighted_key
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.coverage import (
+    NodeState,
+    StateName,
+    common_ring,
+    node_states,
+    ring_of_split_side,
+)
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
     Location,
-    fallbacks,
+    hint_fallback_nodes,
     locate_key,
     locate_partition,
     owned_partitions,
@@ -67,17 +73,17 @@ _STATES: Final = IdentityCache[RingState](2)
 
 
 def ring_state(scene: Scene) -> RingState:
-    groups = agreement(scene.view, scene.now).network_groups
+    groups = member_agreement(scene.view, scene.now).network_groups
     side = next((group for group in groups if scene.selected in group), ())
     return _STATES.get(scene.view, (scene.now, side), lambda: _compute_ring_state(scene, side))
 
 
 def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
-    view, membership = scene.view, agreement(scene.view, scene.now)
+    view, membership = scene.view, member_agreement(scene.view, scene.now)
     table = common_ring(view.nodes, scene.now)
     if table is not None and not table.led:
-        table = side_ring(view.nodes, side, scene.now) or table
-    if table is not None and (not table.owners or table.undivided):
+        table = ring_of_split_side(view.nodes, side, scene.now) or table
+    if table is not None and (not table.owners or table.is_single_shard):
         table = None
     members = dict.fromkeys(table.members if table else ())
     states = {
@@ -95,7 +101,7 @@ def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
     return RingState(table, has_ring, membership, states, conditions, owned)
 
 
-def master_term(scene: Scene) -> str:
+def master_role_name(scene: Scene) -> str:
     """Return the word that the dashboard uses for a master node. The word is "leader" for an
     external system that elects one node for all keys, and "master" otherwise.
     """
@@ -110,12 +116,12 @@ def has_masters(scene: Scene) -> bool:
     )
 
 
-def followed_key_location(scene: Scene) -> Location | None:
+def highlighted_key_location(scene: Scene) -> Location | None:
     """Return the partition and the replicas of the key that the user follows. Return None if there
     is no such key or no partition table.
     """
     table = ring_state(scene).table
-    key = followed_key(scene) if table is not None else ""
+    key = highlighted_key(scene) if table is not None else ""
     return locate_key(scene.view, table, key) if table is not None and key else None
 
 
@@ -125,7 +131,7 @@ def highlighted_location(scene: Scene) -> Location | None:
     """
     table, partition = ring_state(scene).table, scene.partition
     if table is None or partition is None:
-        return followed_key_location(scene)
+        return highlighted_key_location(scene)
     return locate_partition(table, partition % table.partitions)
 
 
@@ -134,7 +140,7 @@ def highlighted_partition(scene: Scene) -> int | None:
     return None if location is None else location.partition
 
 
-def replicas_on_other_rings(state: RingState, location: Location) -> list[NodeId]:
+def replicas_across_netsplit(state: RingState, location: Location) -> list[NodeId]:
     """Return the nodes that store a partition only in the ring of another side of a split."""
     return [
         name
@@ -143,14 +149,14 @@ def replicas_on_other_rings(state: RingState, location: Location) -> list[NodeId
     ]
 
 
-def fallback_nodes(state: RingState, location: Location) -> dict[NodeId, NodeId]:
+def down_replica_by_fallback(state: RingState, location: Location) -> dict[NodeId, NodeId]:
     """Return the fallback nodes that accept a partition's writes while replicas are down. The
     result maps each fallback node to the replica that it replaces.
     """
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     if not down or state.table is None or state.table.led or not state.has_ring:
         return {}
-    ranked = fallbacks(state.table, location.partition)
+    ranked = hint_fallback_nodes(state.table, location.partition)
     return dict(zip((n for n in ranked if state.conditions[n] == "up"), down, strict=False))
 
 
@@ -176,7 +182,7 @@ def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
     return abbreviate_names(names, width) or {name: name for name in names}
 
 
-def short_labels(scene: Scene, width: int = LABEL_WIDTH) -> dict[str, str]:
+def short_node_labels(scene: Scene, width: int = LABEL_WIDTH) -> dict[str, str]:
     """Return the labels by which all panels of a screen name the nodes. A panel passes a smaller
     `width` only if these labels don't fit.
     """
@@ -185,7 +191,7 @@ def short_labels(scene: Scene, width: int = LABEL_WIDTH) -> dict[str, str]:
 
 
 @lru_cache(maxsize=8)
-def owner_marks(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
+def node_initials(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
     """Return the number or letter that stands for each node beside the ring, such as "4" for n4.
     The result is empty if there are too many nodes, or if their names have no such short part.
     """

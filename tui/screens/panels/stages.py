@@ -23,12 +23,12 @@ from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, is_available, start_target, undo_order
+from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_action
 from tui.names import Action
 from tui.scene import Scene
-from tui.status.health.incidents import found_silent, reopen_if_diverged
-from tui.status.state.agreement import DEAD, REMOVED, agreement
-from tui.status.state.coverage import gone
+from tui.status.health.incidents import down_since_first_poll, reopen_if_diverged
+from tui.status.state.agreement import DEAD, REMOVED, member_agreement
+from tui.status.state.coverage import failed_nodes
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import stranded_partitions
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
@@ -158,7 +158,10 @@ def is_total_outage(scene: Scene) -> bool:
     """Return whether no node of an external system responds. Its incidents are then out of date,
     because they are built from the reports of surviving nodes.
     """
-    return engine_info(scene.view) is not None and not agreement(scene.view, scene.now).observers
+    return (
+        engine_info(scene.view) is not None
+        and not member_agreement(scene.view, scene.now).observers
+    )
 
 
 def recent_incident(scene: Scene) -> Incident | None:
@@ -168,10 +171,10 @@ def recent_incident(scene: Scene) -> Incident | None:
     incident = None if is_total_outage(scene) else displayed_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
-    return unless_superseded(scene, incident)
+    return drop_if_newer_fault(scene, incident)
 
 
-def unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
+def drop_if_newer_fault(scene: Scene, incident: Incident | None) -> Incident | None:
     """Return the incident, or None if it is over and a later fault is active. The finished stages
     would seem to describe that fault.
     """
@@ -216,7 +219,8 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
         stages = [advised.stage(name) for name in names]
         if not incident.sides and (incident.fault == "partition" or engine_info(scene.view)):
             stages = [
-                _dead_stage_for_split(scene, incident, s) if s.name == "dead" else s for s in stages
+                _adjust_stage_end_for_netsplit(scene, incident, s) if s.name == "dead" else s
+                for s in stages
             ]
     architecture = architecture_of(scene.view)
     if architecture != "masterless" and engine_info(scene.view) is None:
@@ -226,7 +230,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     if incident is None:
         return stages
     corrected: dict[StageName, IncidentStage] = {}
-    if _lacks_spare_node(scene, incident):
+    if _too_few_nodes_to_rebuild(scene, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
     if incident.stranded and incident.stage("rebuilt").ended:
         reason = f"{len(incident.stranded)} missing"
@@ -235,14 +239,14 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     measured = [r.stages for r in scene.view.observed.recoveries if r.subject == incident.subject]
     if incident.stage("one view").ended and (
         any(stage.open for stage in stages)
-        or stranded_partitions(scene.view, agreement(scene.view, scene.now))
+        or stranded_partitions(scene.view, member_agreement(scene.view, scene.now))
         or any(stage.state == "running" for each in measured for stage in each)
     ):
         corrected["one view"] = IncidentStage("one view")
     return [corrected.get(stage.name, stage) for stage in stages]
 
 
-def _lacks_spare_node(scene: Scene, incident: Incident) -> bool:
+def _too_few_nodes_to_rebuild(scene: Scene, incident: Incident) -> bool:
     """Return whether too few nodes remain to take over any replica of the incident's nodes."""
     if incident.stage("rebuilt").count or engine_info(scene.view) is not None:
         return False
@@ -254,11 +258,15 @@ def _lacks_spare_node(scene: Scene, incident: Incident) -> bool:
     if rings and not incident.removed and shared.isdisjoint(incident.subjects):
         return True  # The other nodes' ring has already shrunk, and with it its replica count.
     if not incident.ended:
-        remaining.difference_update(gone(scene.view, agreement(scene.view, scene.now)))
+        remaining.difference_update(
+            failed_nodes(scene.view, member_agreement(scene.view, scene.now))
+        )
     return len(remaining) < max((ring.replicas for ring in rings), default=0)
 
 
-def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
+def _adjust_stage_end_for_netsplit(
+    scene: Scene, incident: Incident, stage: IncidentStage
+) -> IncidentStage:
     """Return an incident's Dead stage with its end time corrected for a network split. Only
     external systems and earlier releases record a split as one incident for each node.
 
@@ -269,7 +277,7 @@ def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage
     view = scene.view
     if not stage.began:
         return stage
-    membership = agreement(view, scene.now)
+    membership = member_agreement(view, scene.now)
     side = next((side for side in membership.sides if stage.open and incident.subject in side), ())
     others = [name for name in membership.observers if name not in side]
     if len(side) < 2 or not others:
@@ -393,7 +401,7 @@ def ended_before_first_poll(scene: Scene, incident: Incident | None, stage: Inci
         incident is not None
         and stage.name in ("silent", "suspected", "dead")
         and stage.ended > 0
-        and found_silent(scene.view, incident)
+        and down_since_first_poll(scene.view, incident)
     )
 
 
@@ -405,10 +413,10 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     engine = engine_info(scene.view)
     if engine is not None and stage.ended and length < engine.every_us:
         return f"< {duration(engine.every_us)}"
-    return duration(length, minutes=False)
+    return duration(length, use_minutes=False)
 
 
-def stage_count_texts(stage: IncidentStage) -> tuple[str, str]:
+def stage_amount_and_verb(stage: IncidentStage) -> tuple[str, str]:
     """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
     "stored"). Return two empty strings if the stage has no count.
     """
@@ -418,21 +426,21 @@ def stage_count_texts(stage: IncidentStage) -> tuple[str, str]:
     return counted(stage.count, noun), verb
 
 
-def describe_stage_wait(
-    stage: IncidentStage, incident: Incident, limit: int = 4, *, suspects: bool = True
+def describe_stage_blocker(
+    stage: IncidentStage, incident: Incident, max_names: int = 4, *, has_suspicion: bool = True
 ) -> str:
     """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
     empty string if the stage isn't waiting.
 
-    The text follows the words "waiting for". If there are more than `limit` nodes, the text gives
-    their number instead of their names. `suspects` says whether the system has a suspect state.
+    The text follows the words "waiting for". If there are more than `max_names` nodes, the text gives
+    their number instead of their names. `has_suspicion` says whether the system has a suspect state.
     """
     node = "the other side" if incident.sides else incident.subject
-    nodes = joined(stage.wait_nodes, limit)
+    nodes = joined(stage.wait_nodes, max_names)
     state = "dead" if stage.name == "dead" else "alive"
     texts = {
         "detection": f"a node to suspect {node}"
-        if suspects
+        if has_suspicion
         else f"a peer to notice that {node} is down",
         "refutation": f"{node} to respond",
         "gossip": f"{nodes} to mark {node} as {state}",
@@ -486,8 +494,10 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
         return None
     if action == "undo":
         heal = Remedy(key, "heal the network", ("u heals the network", "u heals"))
-        return heal if undo_order(scene) == "reconnect" else None
-    if node != (start_target(scene.view, scene.selected) if action == "start" else scene.selected):
+        return heal if undo_fault_action(scene) == "reconnect" else None
+    if node != (
+        node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
+    ):
         return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
     return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
 
@@ -502,7 +512,7 @@ _FAULT_LABELS: Final = {
 }
 
 
-def _kept_responding(node: NodeView, incident: Incident) -> bool:
+def _responded_after_marked_dead(node: NodeView, incident: Incident) -> bool:
     """Return whether a polled node still responded after its peers had marked it as dead."""
     dead_at = incident.stage("dead").began
     is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
@@ -513,10 +523,16 @@ def fault_label(scene: Scene, incident: Incident) -> str:
     """Return a label for the event that started an incident, such as "n3 killed". The caller can
     append a time.
     """
-    unknown = "{} found down" if found_silent(scene.view, incident) else "{} went silent"
+    unknown = "{} found down" if down_since_first_poll(scene.view, incident) else "{} went silent"
     node = scene.view.nodes.get(incident.subject)
-    if node is not None and node.telling is not None and _kept_responding(node, incident):
-        unknown = "{} found cut off" if found_silent(scene.view, incident) else "{} cut off"
+    if (
+        node is not None
+        and node.telling is not None
+        and _responded_after_marked_dead(node, incident)
+    ):
+        unknown = (
+            "{} found cut off" if down_since_first_poll(scene.view, incident) else "{} cut off"
+        )
     if incident.sides and incident.fault != "isolate":
         return "split"
     return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)

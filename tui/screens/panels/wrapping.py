@@ -28,7 +28,7 @@ def wrap(
 ) -> list[str]:
     """Wrap the text like `textwrap.wrap`, but keep each number on the same line as its unit."""
     if not is_narrow(text) and text_width(text) != len(text):
-        return _wrap_cells(text, width, max_lines, placeholder)
+        return _wrap_wide_characters(text, width, max_lines, placeholder)
     lines = textwrap.wrap(
         _UNIT_SPACE.sub(_NO_BREAK_SPACE, text),
         width,
@@ -39,7 +39,9 @@ def wrap(
     return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
 
 
-def _wrap_cells(text: str, width: int, max_lines: int | None, placeholder: str) -> list[str]:
+def _wrap_wide_characters(
+    text: str, width: int, max_lines: int | None, placeholder: str
+) -> list[str]:
     """Wrap text that has wide or combining characters."""
     # textwrap counts characters, so it gets one filler for each cell that is not a single narrow character.
     cells = to_cells(re.sub(r"[\0\t-\r]", " ", text))

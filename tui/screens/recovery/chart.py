@@ -19,23 +19,23 @@ from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
-from tui.draw.frame import Frame, Jump, StyledVariants
-from tui.draw.panel import Box, first_fitting, fit
-from tui.draw.sparkline import spark
+from tui.draw.frame import Frame, ScreenLink, StyledVariants
+from tui.draw.panel import Box, OmittedCount, first_fitting, fit
+from tui.draw.sparkline import sparkline_text
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
     format_stage_duration,
-    merged_stages,
+    merge_stages,
     stage_state_symbol,
 )
 from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.stages import (
-    describe_stage_wait,
+    describe_stage_blocker,
     ended_before_first_poll,
-    stage_count_texts,
+    stage_amount_and_verb,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -45,12 +45,12 @@ from tui.screens.panels.stages import (
 from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.metrics import max_gossip_spread_us
 from tui.status.details.stage_durations import StageDurations, comparable_incidents, stage_durations
-from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
-from tui.status.state.observed import stage_progress
-from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.view.format import duration, partition_amount, with_verb
+from tui.status.state.observed import stage_progress_text
+from tui.status.state.system import engine_info, has_suspect_state, reports_metric
+from tui.view.format import duration, format_partitions, with_verb
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series, max_across_series
 from tui.view.text_width import text_width
@@ -89,7 +89,9 @@ def incident_time_axis(incident: Incident, now: int, x: int, width: int) -> Time
     return TimeAxis(x, max(1, width), incident.began, span or ceil(elapsed / 60e6) * 60_000_000)
 
 
-def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[StageName, int]:
+def stage_time_limits_us(
+    config: Config | None, node_count: int, fault_kind: str
+) -> dict[StageName, int]:
     """Return the longest time, in microseconds, that the configuration allows for each recovery
     stage.
 
@@ -102,9 +104,9 @@ def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[
     if config is None:
         return {}
     m = config.membership
-    spread = max_gossip_spread_us(nodes, m)
-    evidence = "refused" if fault == "kill" else "silent"
-    timeout = suspicion_timeout_us(m, evidence, 0, max(0, nodes - 2), nodes)
+    spread = max_gossip_spread_us(node_count, m)
+    evidence = "refused" if fault_kind == "kill" else "silent"
+    timeout = suspicion_timeout_us(m, evidence, 0, max(0, node_count - 2), node_count)
     return {
         "silent": m.probe_period_us + 2 * m.probe_timeout_us,
         "suspected": timeout + m.gossip_period_us,
@@ -115,17 +117,17 @@ def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[
     }
 
 
-def _applicable_limits_us(scene: Scene, incident: Incident | None) -> dict[StageName, int]:
+def _stage_limits_us(scene: Scene, incident: Incident | None) -> dict[StageName, int]:
     fault = incident.fault if incident else "kill"
     limits = stage_time_limits_us(reported_config(scene), len(scene.view.nodes), fault)
     # In a split, each node has its own timeout, so the time of gossip is no bound. The probe
     # period isn't one either, because the next probes can all stay on their own side.
-    if incident and (incident.sides or split_side_note(scene, incident, incident.stage("dead"))):
+    if incident and (incident.sides or netsplit_side_note(scene, incident, incident.stage("dead"))):
         return {name: us for name, us in limits.items() if name not in ("silent", "dead")}
     return limits
 
 
-def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+def netsplit_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     """Return a note that explains why not all nodes declare a node dead during a network split: the
     nodes on its own side can still reach it.
 
@@ -135,7 +137,7 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     subject = incident.subject
     if stage.name != "dead" or not stage.open or incident.sides:
         return ""
-    membership = agreement(scene.view, scene.now)
+    membership = member_agreement(scene.view, scene.now)
     side = next((side for side in membership.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
     others = [name for name in membership.observers if name not in side]
@@ -145,34 +147,38 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     return f"{with_verb(same_side, 'is', 'are')} on the same side"
 
 
-def clauses_that_fit(text: str, room: int) -> str:
+def truncate_at_comma(text: str, width: int) -> str:
     """Drop comma-separated parts from the end until the text fits. The first part always stays."""
     ends = [end.start() for end in _PART_END.finditer(text)]
-    if text_width(text) > room and ends:
-        text = text[: max((end for end in ends if end <= room), default=ends[0])]
-    return fit(text, room)
+    if text_width(text) > width and ends:
+        text = text[: max((end for end in ends if end <= width), default=ends[0])]
+    return fit(text, width)
 
 
-def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
+def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
     """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
     several lengths, and its colour role.
     """
-    if separated := split_side_note(scene, incident, incident.stage(stage.name)):
+    if separated := netsplit_side_note(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
-    if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).network_groups:
+    if (
+        stage.name == "one view"
+        and stage.open
+        and member_agreement(scene.view, scene.now).network_groups
+    ):
         return ["blocked by the split"], "muted"
     if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
         return [stage.waiting_on or "not needed"], "faint"
-    amount, verb = stage_count_texts(stage)
+    amount, verb = stage_amount_and_verb(stage)
     if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
         verb = "for the other side"
     amount = amount and f"{amount} {verb}"
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
-        wait = describe_stage_wait(stage, incident, suspects=suspects)
-        brief = describe_stage_wait(stage, incident, limit=1, suspects=suspects)
+        wait = describe_stage_blocker(stage, incident, has_suspicion=suspects)
+        brief = describe_stage_blocker(stage, incident, max_names=1, has_suspicion=suspects)
         variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
         # The names in an external system can be too long for any of these variants.
         variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
@@ -219,11 +225,11 @@ class _Columns(NamedTuple):
         return self.figures_end - self.figures == FIGURE_COLUMNS
 
 
-def _lay_out_columns(box: Box, *, has_earlier: bool) -> _Columns:
+def _lay_out_columns(box: Box, *, has_past_incidents: bool) -> _Columns:
     spare = box.width - TITLE_COLUMNS - FIGURE_COLUMNS - AXIS_MIN
     if spare < 0:
         return _Columns(box.x + TITLE_COLUMNS, box.right - DURATION_COLUMNS, 0, 0, box.right)
-    earlier = EARLIER_COLUMNS if has_earlier and spare >= EARLIER_COLUMNS else 0
+    earlier = EARLIER_COLUMNS if has_past_incidents and spare >= EARLIER_COLUMNS else 0
     notes = min(NOTE_COLUMNS, spare - earlier) if spare - earlier >= NOTE_MIN else 0
     figures = box.right - notes - earlier - FIGURE_COLUMNS
     return _Columns(
@@ -250,13 +256,15 @@ def _fitting_stage_indexes(stages: list[IncidentStage], rows: int) -> list[int]:
     return sorted(sorted(range(len(stages)), key=stage_priority)[max(0, len(stages) - rows) :])
 
 
-def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
+def _metrics_that_fit(
+    metrics: list[ImpactMetric], stage_count: int, rows: int
+) -> list[ImpactMetric]:
     """Choose the metrics to show below the recovery stages in the chart. If rows are scarce,
     metrics that stayed at zero are dropped.
     """
-    if stages + len(costs) > rows:
-        costs = [cost for cost in costs if cost.role or any(cost.series)]
-    return costs[: max(0, rows - min(stages, STAGE_ROWS_MIN))]
+    if stage_count + len(metrics) > rows:
+        metrics = [cost for cost in metrics if cost.role or any(cost.series)]
+    return metrics[: max(0, rows - min(stage_count, STAGE_ROWS_MIN))]
 
 
 def paint_chart(
@@ -266,7 +274,7 @@ def paint_chart(
     incident: Incident | None,
     stages: list[IncidentStage],
     recovery: NodeRecovery | None = None,
-) -> int:
+) -> OmittedCount:
     """Draw the chart of an incident's recovery stages. Return the number of stages that didn't fit.
 
     `recovery` adds the stages that were measured on an external system.
@@ -275,22 +283,24 @@ def paint_chart(
         return len(stages)
     incidents = scene.view.incidents
     earlier = stage_durations(comparable_incidents(incidents, incident)) if incident else {}
-    columns = _lay_out_columns(box, has_earlier=bool(earlier))
-    limits = _applicable_limits_us(scene, incident) if columns.shows_time_limits else {}
+    columns = _lay_out_columns(box, has_past_incidents=bool(earlier))
+    limits = _stage_limits_us(scene, incident) if columns.shows_time_limits else {}
     axis, costs = None, []
     measured = recovery.stages if recovery is not None and incident is not None else ()
     rows = max(0, box.height - 1 - len(measured))
     if incident is not None:
         covered = _extend_incident_end(incident, measured)
         axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
-        costs = _fitting_costs(impact_metrics(scene, axis, incident), len(stages), rows)
+        costs = _metrics_that_fit(impact_metrics(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
-    _paint_headings(frame, box, columns, bounded=bool(limits), has_notes=incident is not None)
+    _paint_headings(
+        frame, box, columns, has_time_limits=bool(limits), has_notes=incident is not None
+    )
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting_stage_indexes(stages, rows - len(costs))
-    for number, stage in enumerate(stages if recovery is None else merged_stages(stages, recovery)):
+    for number, stage in enumerate(stages if recovery is None else merge_stages(stages, recovery)):
         row = Box(box.x, y, box.width, 1)
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
@@ -300,7 +310,7 @@ def paint_chart(
             continue
         if (index := stages.index(stage)) not in shown:
             continue
-        _paint_title(frame, scene, row, number, titles[index], stage)
+        _paint_stage_title(frame, scene, row, number, titles[index], stage)
         limit = limits.get(stage.name, 0)
         if incident is None or axis is None:
             room = (columns.figures if limits else box.right) - columns.axis
@@ -311,10 +321,10 @@ def paint_chart(
             _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
             if not ended_before_first_poll(scene, incident, stage):
                 _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
-            _link_to_messages(frame, row, columns, stage, incident)
+            _add_links_to_messages_tab(frame, row, columns, stage, incident)
             if columns.earlier and stage.name in earlier:
                 text = _format_past_durations(earlier[stage.name])
-                frame.right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
+                frame.text_right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
             if columns.notes:
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
                 _paint_stage_note(frame, scene, note, incident, stage, limit)
@@ -324,25 +334,29 @@ def paint_chart(
 
 
 def _paint_impact_metrics(
-    frame: Frame, scene: Scene, box: Box, columns: _Columns, costs: list[Cost]
+    frame: Frame, scene: Scene, box: Box, columns: _Columns, metrics: list[ImpactMetric]
 ) -> None:
-    for row, cost in enumerate(costs, start=box.y):
+    for row, cost in enumerate(metrics, start=box.y):
         frame.text(box.x + 4, row, cost.label, "muted")
-        line = spark(cost.series, max(max_across_series([cost.series]), 1.0), scene.glyphs)
+        line = sparkline_text(cost.series, max(max_across_series([cost.series]), 1.0), scene.glyphs)
         frame.text(columns.axis, row, line, cost.role or "faint")
         figure = cost.figure if columns.shows_time_limits else cost.brief or cost.figure
         if len(figure) < columns.figures_end - columns.figures:
-            frame.right(columns.figures_end, row, figure, cost.role or "muted")
+            frame.text_right(columns.figures_end, row, figure, cost.role or "muted")
 
 
-def _extend_incident_end(incident: Incident, measured: tuple[RecoveryStage, ...]) -> Incident:
+def _extend_incident_end(
+    incident: Incident, stages_to_cover: tuple[RecoveryStage, ...]
+) -> Incident:
     """Return a copy of the incident whose end time is extended to cover the measured stages.
 
     The end time is 0 if the incident hasn't ended or if a measured stage is still running.
     """
-    if not incident.ended or any(stage.state == "running" for stage in measured):
+    if not incident.ended or any(stage.state == "running" for stage in stages_to_cover):
         return replace(incident, ended=0)
-    return replace(incident, ended=max([incident.ended, *(stage.ended_at for stage in measured)]))
+    return replace(
+        incident, ended=max([incident.ended, *(stage.ended_at for stage in stages_to_cover)])
+    )
 
 
 def _paint_measured_stage(
@@ -356,25 +370,29 @@ def _paint_measured_stage(
     began = max(axis.began, stage.started_at) if took else 0
     period = IncidentStage("back", began, stage.ended_at and max(began, stage.ended_at))
     _paint_stage_bar(frame, scene, row.y, axis, period, 1)
-    frame.right(columns.figures + 9, row.y, took, bold=stage.state == "running")
+    frame.text_right(columns.figures + 9, row.y, took, bold=stage.state == "running")
     if columns.notes:
-        note = ", ".join(filter(None, (stage_progress(stage), MANUAL * (stage.state == "manual"))))
+        note = ", ".join(
+            filter(None, (stage_progress_text(stage), MANUAL * (stage.state == "manual")))
+        )
         frame.text(columns.notes, row.y, fit(note, row.right - columns.notes), role or "muted")
 
 
 def _paint_headings(
-    frame: Frame, box: Box, columns: _Columns, *, bounded: bool, has_notes: bool
+    frame: Frame, box: Box, columns: _Columns, *, has_time_limits: bool, has_notes: bool
 ) -> None:
     frame.text(box.x, box.y, "stage", "muted")
-    frame.right(columns.figures + 9, box.y, "took" if has_notes else "", "muted")
-    frame.right(columns.figures + FIGURE_COLUMNS, box.y, "bound" if bounded else "", "muted")
+    frame.text_right(columns.figures + 9, box.y, "took" if has_notes else "", "muted")
+    frame.text_right(
+        columns.figures + FIGURE_COLUMNS, box.y, "bound" if has_time_limits else "", "muted"
+    )
     if columns.earlier:
-        frame.right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
+        frame.text_right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
     if columns.notes and has_notes:
         frame.text(columns.notes, box.y, "details", "muted")
 
 
-def _paint_title(
+def _paint_stage_title(
     frame: Frame, scene: Scene, row: Box, index: int, title: str, stage: IncidentStage
 ) -> None:
     roles = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}
@@ -413,28 +431,29 @@ def _paint_duration_and_limit(
     late = _exceeds_time_limit(scene, stage, limit_us)
     if limit_us:
         text = f"{'> ' if late else ''}{limit_us / 1e6:.1f} s"
-        frame.right(x + FIGURE_COLUMNS, y, text, "warn" if late else "muted")
+        frame.text_right(x + FIGURE_COLUMNS, y, text, "warn" if late else "muted")
     if stage.skipped:
-        frame.right(x + 9, y, "–", "faint")
+        frame.text_right(x + 9, y, "–", "faint")
     elif stage.began:
         took = stage_duration(scene, stage)
-        frame.right(x + 9, y, took, "warn" if late else "", bold=stage.open or late)
+        frame.text_right(x + 9, y, took, "warn" if late else "", bold=stage.open or late)
 
 
 def _paint_stage_note(
     frame: Frame, scene: Scene, box: Box, incident: Incident, stage: IncidentStage, limit_us: int
 ) -> None:
-    variants, role = stage_note(scene, incident, stage)
+    variants, role = describe_stage_status(scene, incident, stage)
     if _exceeds_time_limit(scene, stage, limit_us):
         variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
-    text = first_fitting(variants, box.width) or clauses_that_fit(variants[-1], box.width)
+    text = first_fitting(variants, box.width) or truncate_at_comma(variants[-1], box.width)
     frame.text(box.x, box.y, text, role)
 
 
 def _format_past_durations(earlier: StageDurations) -> str:
     """Format the median and the range of a stage's duration in earlier incidents."""
     median, least, most = (
-        duration(us, minutes=False) for us in (earlier.median_us, earlier.least_us, earlier.most_us)
+        duration(us, use_minutes=False)
+        for us in (earlier.median_us, earlier.least_us, earlier.most_us)
     )
     if earlier.count == 1:
         return median
@@ -444,7 +463,7 @@ def _format_past_durations(earlier: StageDurations) -> str:
     return first_fitting([f"{ranged} ×{earlier.count}", ranged, median], EARLIER_COLUMNS - 1)
 
 
-def _link_to_messages(
+def _add_links_to_messages_tab(
     frame: Frame, row: Box, columns: _Columns, stage: IncidentStage, incident: Incident
 ) -> None:
     """Make a recovery stage's row clickable. The name links to the messages at the start of the
@@ -452,13 +471,17 @@ def _link_to_messages(
     """
     if not stage.began or stage.skipped:
         return
-    frame.hit(*row, incident.subject)
-    frame.hit(row.x, row.y, TITLE_COLUMNS - 2, 1, Jump("flow", incident.subject, at=stage.began))
+    frame.add_hitbox(*row, incident.subject)
+    frame.add_hitbox(
+        row.x, row.y, TITLE_COLUMNS - 2, 1, ScreenLink("flow", incident.subject, at=stage.began)
+    )
     if stage.ended:
-        frame.hit(columns.figures + 3, row.y, 6, 1, Jump("flow", incident.subject, at=stage.ended))
+        frame.add_hitbox(
+            columns.figures + 3, row.y, 6, 1, ScreenLink("flow", incident.subject, at=stage.ended)
+        )
 
 
-class Cost(NamedTuple):
+class ImpactMetric(NamedTuple):
     """A cluster metric over the course of an incident, such as the number of stored hints."""
 
     label: str
@@ -470,7 +493,9 @@ class Cost(NamedTuple):
     """A shorter form of the figure, for a narrow chart."""
 
 
-def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
+def impact_metrics(
+    scene: Scene, axis: TimeAxis, incident: Incident | None = None
+) -> list[ImpactMetric]:
     """Return the metrics that show an incident's impact: degraded partitions, masters, stored hints
     and the write rate. The chart draws them below the recovery stages.
     """
@@ -479,8 +504,8 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
     if not samples:
         return []
     replicas, ring = len(samples[-1].served) - 1, common_ring(scene.view.nodes, scene.now)
-    rows: list[Cost] = []
-    split = _split_impact_metrics(scene, axis, samples, incident) if incident is not None else []
+    rows: list[ImpactMetric] = []
+    split = _netsplit_metrics(scene, axis, samples, incident) if incident is not None else []
     architecture = architecture_of(scene.view)
     # The samples count the replicas of one ring, but each side of a split can have its own.
     has_two_rings = architecture == "masterless" and incident is not None and incident.sides
@@ -493,31 +518,35 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
         worst = int(max(map(count_partitions, samples)))
         if worst or (up >= replicas - 2 and not split and architecture != "primary"):
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
-            amount = f"max {partition_amount(ring, worst)}"
+            amount = f"max {format_partitions(ring, worst)}"
             short = " ".join(amount.split()[:2])
             figure = first_fitting([amount, short], FIGURE_COLUMNS - 1)
             series = _worst_value_series(axis, samples, count_partitions)
-            rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role, short))
+            rows.append(ImpactMetric(f"{up} of {replicas} replicas", series, figure, role, short))
     rows += split
-    if reports(scene.view, "hints") and architecture == "masterless":
-        live = agreement(scene.view, scene.now).observers if end == scene.now else ()
+    if reports_metric(scene.view, "hints") and architecture == "masterless":
+        live = member_agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
         most = max(stored, *(sample.hints for sample in samples))
         series = _worst_value_series(axis, samples, lambda sample: float(sample.hints))
-        rows.append(Cost("all hints" if has_two_rings else "hints", series, f"max {most:,}", ""))
+        rows.append(
+            ImpactMetric("all hints" if has_two_rings else "hints", series, f"max {most:,}", "")
+        )
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
         # Consecutive samples can repeat one report, so their failures can't be added up.
         failed = any(sample.failed for sample in measured)
         lowest = min(sample.answers_per_s for sample in measured)
         figure = f"min {lowest:.0f}{', failures' if failed else ''}"
         series = _worst_value_series(axis, measured, lambda sample: sample.answers_per_s, min)
-        rows.append(Cost("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}"))
+        rows.append(
+            ImpactMetric("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}")
+        )
     return rows
 
 
-def _split_impact_metrics(
+def _netsplit_metrics(
     scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
-) -> list[Cost]:
+) -> list[ImpactMetric]:
     """Return additional chart rows that show the impact of a network split.
 
     These rows apply only to clusters that elect a master and replicate every key to all nodes. The
@@ -527,7 +556,7 @@ def _split_impact_metrics(
     elects = architecture_of(scene.view) in ("failover", "majority")
     if not incident.sides or not elects:
         return []
-    rows: list[Cost] = []
+    rows: list[ImpactMetric] = []
     cut_off, replicas = len(incident.subjects), len(samples[-1].served) - 1
     healed = incident.stage("back").began or incident.ended
 
@@ -540,25 +569,27 @@ def _split_impact_metrics(
 
     if 2 * cut_off < replicas:
         series = _worst_value_series(axis, samples, split_indicator)
-        rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
+        rows.append(ImpactMetric(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
     if most := int(max(map(count_masters, samples))):
         series = _worst_value_series(axis, samples, count_masters)
-        rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
+        rows.append(ImpactMetric("masters", series, f"max {most}", "bad" if most > 1 else ""))
     return rows
 
 
 def _worst_value_series(
     axis: TimeAxis,
     samples: list[ClusterSample],
-    value: Callable[[ClusterSample], float],
-    worst: Callable[[float, float], float] = max,
+    value_of: Callable[[ClusterSample], float],
+    pick_worse: Callable[[float, float], float] = max,
 ) -> Series:
     """Return the worst value in each column of the axis. A column without a sample repeats the previous one."""
     columns: Series = [None] * axis.width
     for sample in samples:
         column = axis.column(max(sample.at, axis.began))
         previous = columns[column]
-        columns[column] = value(sample) if previous is None else worst(previous, value(sample))
+        columns[column] = (
+            value_of(sample) if previous is None else pick_worse(previous, value_of(sample))
+        )
     for column in range(1, axis.column(samples[-1].at) + 1):
         if columns[column] is None:
             columns[column] = columns[column - 1]

@@ -19,32 +19,40 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import NodeRecovery, RecoveryStage
-from tui.draw.frame import Button, Frame, Jump, StyledVariants
-from tui.draw.panel import Box, first_fitting, fit, muted_legend, paint_badge, paint_panel
+from tui.draw.frame import Button, Frame, ScreenLink, StyledVariants
+from tui.draw.panel import (
+    Box,
+    TextVariants,
+    first_fitting,
+    fit,
+    muted_legend,
+    paint_badge,
+    paint_panel,
+)
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, is_available, start_target
+from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
+    find_recovery,
     format_stage_duration,
-    merged_stages,
-    shown_recovery,
+    merge_stages,
     stage_state_symbol,
 )
 from tui.screens.panels.forecast import Forecast, upcoming_events
-from tui.screens.panels.links import text_links
+from tui.screens.panels.links import find_text_links
 from tui.screens.panels.stages import (
     StageState,
     current_stage_index,
-    describe_stage_wait,
+    describe_stage_blocker,
     ended_before_first_poll,
     fault_label,
     incident_stages,
     is_end_time_unknown,
     recent_incident,
-    stage_count_texts,
+    stage_amount_and_verb,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -52,12 +60,12 @@ from tui.screens.panels.stages import (
     suggest_remedy,
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
-from tui.screens.recovery.sides import split_row
+from tui.screens.recovery.sides import netsplit_summary_line
 from tui.status.details.next_steps import required_action_texts
-from tui.status.state.agreement import agreement
-from tui.status.state.observed import stage_progress
+from tui.status.state.agreement import member_agreement
+from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import has_suspect_state
-from tui.status.text.incident_summary import outage_and_recovery, stranded_text
+from tui.status.text.incident_summary import outage_and_recovery_us, unrebuilt_partitions_text
 from tui.view.format import capitalized, duration
 from tui.view.text_width import center, text_width
 
@@ -85,12 +93,14 @@ def paint_incident_panel(
     stages, due = incident_stages(scene, incident), upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     has_countdown = any(each.left >= 0 for each in due)
-    split = split_row(scene, incident, box.width - 4) if tab and not has_countdown else ""
-    later = _countdowns_first(due)[0 if split else max(1, box.height - 2 - strip_rows) :]
-    legend = _later_forecasts(later, box.width - 6)
-    recovery = shown_recovery(scene, incident, recent=True)
-    status, role = _border_status(
-        scene, incident, merged_stages(stages, recovery) if recovery else stages
+    split = (
+        netsplit_summary_line(scene, incident, box.width - 4) if tab and not has_countdown else ""
+    )
+    later = _sort_countdowns_first(due)[0 if split else max(1, box.height - 2 - strip_rows) :]
+    legend = _summarize_overflow(later, box.width - 6)
+    recovery = find_recovery(scene, incident, recent_only=True)
+    status, role = _panel_status_label(
+        scene, incident, merge_stages(stages, recovery) if recovery else stages
     )
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
@@ -125,27 +135,29 @@ def paint_forecasts(
     """Draw the expected events, one per row. If no event is expected, draw a suggested next step
     instead.
     """
-    due = _countdowns_first(upcoming_events(scene))
+    due = _sort_countdowns_first(upcoming_events(scene))
     for row, each in enumerate(due[: box.height]):
-        _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, first=not row)
+        _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, is_first=not row)
     if not due:
         _paint_next_step(frame, scene, box, incident, stages)
 
 
-def _countdowns_first(due: list[Forecast]) -> list[Forecast]:
-    return sorted(due, key=lambda each: each.left < 0)
+def _sort_countdowns_first(forecasts: list[Forecast]) -> list[Forecast]:
+    return sorted(forecasts, key=lambda each: each.left < 0)
 
 
-def _later_forecasts(due: list[Forecast], width: int) -> str:
+def _summarize_overflow(forecasts: list[Forecast], width: int) -> str:
     """Summarize, for the bottom border, the forecasts that don't fit in the panel."""
-    if not due:
+    if not forecasts:
         return ""
-    more = f" (+{len(due) - 1} more)" if len(due) > 1 else ""
-    texts = [f"{capitalized(due[0].when)}: {text}{more}" for text in due[0].variants]
-    return first_fitting([*texts, f"+{len(due)} more"], width)
+    more = f" (+{len(forecasts) - 1} more)" if len(forecasts) > 1 else ""
+    texts = [
+        f"{capitalized(forecasts[0].when)}: {text}{more}" for text in forecasts[0].descriptions
+    ]
+    return first_fitting([*texts, f"+{len(forecasts)} more"], width)
 
 
-def _border_status(
+def _panel_status_label(
     scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
 ) -> StyledVariants:
     """Return the status text for the panel's border in several lengths, and its colour role."""
@@ -168,8 +180,11 @@ def _border_status(
 
 def _undetected_failed_node(scene: Scene) -> NodeId | None:
     """Return a node whose process has stopped but whose peers still consider it alive, or None."""
-    name = start_target(scene.view, None)
-    if name is None or agreement(scene.view, scene.now).state(name) is not MemberState.ALIVE:
+    name = node_to_restart(scene.view, None)
+    if (
+        name is None
+        or member_agreement(scene.view, scene.now).majority_state(name) is not MemberState.ALIVE
+    ):
         return None
     return name
 
@@ -181,7 +196,7 @@ def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
     elif incident.interrupted:
         result = f"failed again after {took}"
     elif incident.returned:
-        outage, recovery = outage_and_recovery([incident])
+        outage, recovery = outage_and_recovery_us([incident])
         result = f"{mark} returned after {duration(outage)}"
         if recovery:
             both = f"{result}, recovered {duration(recovery)} later"
@@ -189,7 +204,10 @@ def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark} recovered"]
     else:
         verb = "replaced" if incident.stage("rebuilt").count else "removed"
-        result = stranded_text(incident) or f"{verb if incident.removed else 'ended'} after {took}"
+        result = (
+            unrebuilt_partitions_text(incident)
+            or f"{verb if incident.removed else 'ended'} after {took}"
+        )
     return [f"{fault_label(scene, incident)} · {result}", result]
 
 
@@ -202,7 +220,7 @@ class _StageSlot(NamedTuple):
 
 @lru_cache(maxsize=32)
 def _lay_out_stage_row(
-    titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
+    titles: tuple[str, ...], states: tuple[StageState, ...], current_index: int, width: int
 ) -> tuple[_StageSlot, ...]:
     """Lay out the recovery stages side by side in one row. Only the stages whose full names fit are
     included, and they share the spare columns.
@@ -218,7 +236,12 @@ def _lay_out_stage_row(
         return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses + padded
 
     def stage_priority(index: int) -> tuple[bool, bool, int, int]:
-        return states[index] == "running", states[index] != "skipped", -abs(index - current), -index
+        return (
+            states[index] == "running",
+            states[index] != "skipped",
+            -abs(index - current_index),
+            -index,
+        )
 
     shown = sorted(range(len(titles)), key=stage_priority, reverse=True)
     while shown and required_width(shown) > width:
@@ -254,7 +277,7 @@ class _StageEntry(NamedTuple):
     state: StageState
 
 
-def _is_manual(entry: _StageEntry) -> bool:
+def _needs_operator(entry: _StageEntry) -> bool:
     return isinstance(entry.stage, RecoveryStage) and entry.stage.state == "manual"
 
 
@@ -267,17 +290,17 @@ def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -
         by_name[stage.name]
         if isinstance(stage, IncidentStage)
         else _StageEntry(stage, stage.label, states.get(stage.state, "later"))
-        for stage in merged_stages(stages, recovery)
+        for stage in merge_stages(stages, recovery)
     ]
 
 
 def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> StyledVariants:
-    took, amount = format_stage_duration(scene, stage), stage_progress(stage)
+    took, amount = format_stage_duration(scene, stage), stage_progress_text(stage)
     if stage.state == "manual":
         return (amount or MANUAL, "manual"), ROLES[stage.state]
     variants = (f"{took}, {amount}" if took and amount else "", took, amount)
     if stage.state == "running":
-        variants = (amount, stage_progress(replace(stage, unit="")), took)
+        variants = (amount, stage_progress_text(replace(stage, unit="")), took)
     return tuple(filter(None, variants)), "warn" if stage.state == "running" else "muted"
 
 
@@ -294,7 +317,7 @@ def _paint_stage_row(
         for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
     ]
     current = current_stage_index(stages)
-    if (recovery := shown_recovery(scene, incident, recent=True)) is not None:
+    if (recovery := find_recovery(scene, incident, recent_only=True)) is not None:
         entries = _merge_measured_stages(entries, recovery)
         if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
             entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
@@ -303,7 +326,7 @@ def _paint_stage_row(
     if "running" not in states and "finished" in states:  # Keep the progress so far in view.
         current = max(index for index, state in enumerate(states) if state == "finished")
     # A manual stage hasn't started, but it has a mark and must stay in view.
-    marked = tuple[StageState, ...]("running" if _is_manual(e) else e.state for e in entries)
+    marked = tuple[StageState, ...]("running" if _needs_operator(e) else e.state for e in entries)
     cells = _lay_out_stage_row(titles, marked, current, box.width)
     previous = -1
     for index, offset, width in cells:
@@ -328,8 +351,10 @@ def _paint_stage_row(
             frame.text(x, box.y + 1, center(figure, width), role, bold=state == "running")
     if cells and previous < len(entries) - 1:
         frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
-    target = Jump("recovery", incident.subject) if incident is not None else Button("recovery")
-    frame.hit(box.x, box.y, box.width, 1, target)
+    target = (
+        ScreenLink("recovery", incident.subject) if incident is not None else Button("recovery")
+    )
+    frame.add_hitbox(box.x, box.y, box.width, 1, target)
 
 
 def _stage_captions(
@@ -345,7 +370,7 @@ def _stage_captions(
     if is_end_time_unknown(stage):
         return ("each side",), "muted"
     if stage.began:
-        took, (amount, _) = stage_duration(scene, stage), stage_count_texts(stage)
+        took, (amount, _) = stage_duration(scene, stage), stage_amount_and_verb(stage)
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
@@ -356,16 +381,16 @@ def _stage_captions(
 
 
 def _paint_forecast(
-    frame: Frame, scene: Scene, box: Box, forecast: Forecast, *, first: bool = False
+    frame: Frame, scene: Scene, box: Box, forecast: Forecast, *, is_first: bool = False
 ) -> None:
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
     glyphs, timed = SETS[scene.glyphs], forecast.left >= 0
     when = capitalized(forecast.when)
-    is_target = forecast.user and forecast.user == start_target(scene.view, scene.selected)
+    is_target = forecast.user and forecast.user == node_to_restart(scene.view, scene.selected)
     can_start = is_target and scene.takes_keys and is_available(BY_ACTION["start"], scene)
     key = f" Press s to start {forecast.user}." if can_start else ""
-    texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.variants]
-    label = f"Next, {forecast.when}" if first and timed else when
+    texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.descriptions]
+    label = f"Next, {forecast.when}" if is_first and timed else when
     has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
     label = label if has_bar else f"{when}:"
     x = frame.text(box.x, box.y, fit(label, box.width), "title", bold=True) + 1
@@ -377,8 +402,8 @@ def _paint_forecast(
         return
     text = first_fitting(texts, box.right - x) or fit(texts[-1], box.right - x)
     frame.text(x, box.y, text)
-    for start, end, jump in text_links(text, scene.view, "recovery"):
-        frame.hit(x + text_width(text[:start]), box.y, text_width(text[start:end]), 1, jump)
+    for start, end, jump in find_text_links(text, scene.view, "recovery"):
+        frame.add_hitbox(x + text_width(text[:start]), box.y, text_width(text[start:end]), 1, jump)
 
 
 def _paint_next_step(
@@ -397,7 +422,7 @@ def _paint_next_step(
         variants = [f"{state} {offer} {action.command}.", f"{offer} {action.command}."]
     elif incident is not None and not incident.ended:
         stage = stages[current_stage_index(stages)]
-        wait = describe_stage_wait(stage, incident, suspects=has_suspect_state(scene.view))
+        wait = describe_stage_blocker(stage, incident, has_suspicion=has_suspect_state(scene.view))
         variants = [f"Waiting for {wait}."] if wait else []
         variants.append("Recovery is in progress.")
     else:
@@ -406,12 +431,12 @@ def _paint_next_step(
             state = "No node is suspected."
         if name := _undetected_failed_node(scene):
             state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."
-        offers = _idle_suggestions(scene)
+        offers = _suggest_action_when_idle(scene)
         variants = [*(f"{state} {offer}" for offer in offers[:2]), *offers, state]
     _paint_text_with_shortcuts(frame, box, first_fitting(variants, box.width))
 
 
-def _idle_suggestions(scene: Scene) -> list[str]:
+def _suggest_action_when_idle(scene: Scene) -> TextVariants:
     """Return alternative texts that suggest what to try while the cluster is idle. Keyboard
     shortcuts are enclosed in `|`.
     """
@@ -419,7 +444,7 @@ def _idle_suggestions(scene: Scene) -> list[str]:
         return []
     can_write = scene.writable and not scene.frozen
     if is_available(BY_ACTION["start"], scene):
-        steps = [f"Press |s| to start {start_target(scene.view, scene.selected)}"]
+        steps = [f"Press |s| to start {node_to_restart(scene.view, scene.selected)}"]
     elif is_available(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
         steps = [
             "Press |k| to select a node and again to kill it",

@@ -10,35 +10,35 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from tui.draw.frame import Frame, Jump, StyledSpan
+from tui.draw.frame import Frame, ScreenLink, StyledSpan
 from tui.draw.panel import Box, first_fitting, fit, muted_legend, paint_panel
 from tui.glyphs import SETS
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
-from tui.screens.observed.recovery import paint_measured_recovery, shown_recovery
+from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
+from tui.screens.observed.recovery import find_recovery, paint_measured_recovery
 from tui.screens.panels.claims import (
     NO_WRITE_LOST,
-    MeasuredClaim,
+    GuaranteeResult,
+    check_guarantees,
     discarded_write_count,
-    measure_claims,
 )
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
     current_stage_index,
     displayed_incident,
+    drop_if_newer_fault,
     fault_label,
     incident_stages,
     stage_explanation,
     stage_titles,
-    unless_superseded,
 )
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.chart import clauses_that_fit, paint_chart, stage_note
+from tui.screens.recovery.chart import describe_stage_status, paint_chart, truncate_at_comma
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
-from tui.screens.recovery.side_rings import paint_side_rings, sides_with_rings
-from tui.screens.recovery.sides import paint_lines, split_lines, split_row
+from tui.screens.recovery.side_rings import netsplit_sides_with_rings, paint_ring_per_netsplit_side
+from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and_lines, paint_lines
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import headline
@@ -62,7 +62,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     paint_chrome(frame, scene, "recovery")
     body, incident = body_box(width, height), displayed_incident(scene)
     stages = incident_stages(scene, incident)
-    if (recovery := shown_recovery(scene, incident, recent=False)) is not None:
+    if (recovery := find_recovery(scene, incident, recent_only=False)) is not None:
         strip, rest = body.split_top(5)
         paint_incident_panel(frame, scene, strip, incident, tab=None)
         chart_rows = len(stages) + len(recovery.stages) + 3
@@ -76,19 +76,19 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_compact_layout(frame, scene, body, incident, stages)
         return frame
     strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
-    paint_incident_panel(frame, scene, strip, unless_superseded(scene, incident), tab=None)
+    paint_incident_panel(frame, scene, strip, drop_if_newer_fault(scene, incident), tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
-    if is_large and sides_with_rings(scene):
+    if is_large and netsplit_sides_with_rings(scene):
         top, rings = rest.split_top(chart_rows)
         chart, right = top.split_left(top.width - 70)
-        measured, text = right.split_top(len(measure_claims(scene)) + 3)
+        measured, text = right.split_top(len(check_guarantees(scene)) + 3)
         _paint_chart_panel(frame, scene, chart, incident, stages)
-        _paint_claims(frame, scene, measured)
+        _paint_guarantee_checks(frame, scene, measured)
         _paint_explanation(frame, scene, text, incident, stages)
-        paint_side_rings(frame, scene, rings)
+        paint_ring_per_netsplit_side(frame, scene, rings)
         return frame
-    if is_large and is_picture_informative(scene):
+    if is_large and is_diagram_worth_showing(scene):
         left, right = rest.split_left(rest.width - 70)
         picture, measured = right.split_bottom(max(11, right.height - 34))
         paint_cluster_panel(frame, scene, picture)
@@ -99,8 +99,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         chart, lower = rest.split_top(min(chart_rows + (step - 1) * len(stages), rest.height - 7))
         text, measured = lower.split_left(lower.width - min(CLAIMS_WIDTH, lower.width // 2 + 6))
     _paint_chart_panel(frame, scene, chart, incident, stages)
-    _paint_claims(frame, scene, measured)
-    title, lines = split_lines(scene, incident)
+    _paint_guarantee_checks(frame, scene, measured)
+    title, lines = netsplit_title_and_lines(scene, incident)
     if lines:
         rows = len(lines) + 2
         panel, text = text.split_top(rows if text.height >= rows + 4 else text.height)
@@ -123,15 +123,15 @@ def _paint_compact_layout(
     the explanation.
     """
     due = upcoming_events(scene)
-    waits = _describe_pending_waits(scene, incident, stages, body.width - 4)
-    if split := split_row(scene, incident, body.width - 4):
+    waits = _describe_stage_blockers(scene, incident, stages, body.width - 4)
+    if split := netsplit_summary_line(scene, incident, body.width - 4):
         waits = [(split, ""), *waits[-1:]]
     needed = 2 + max(1, len(due)) + len(waits)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
     _paint_chart_panel(frame, scene, chart, incident, stages)
     glyphs = SETS[scene.glyphs]
-    measured = sorted(measure_claims(scene), key=lambda claim: claim.mark != "no")
+    measured = sorted(check_guarantees(scene), key=lambda claim: claim.mark != "no")
     legend = [[claim.symbol_and_colour(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
     inner = paint_panel(frame, rest, "Next", legend=legend)
     if not inner.width or not inner.height:
@@ -143,7 +143,7 @@ def _paint_compact_layout(
     others = _other_incidents(scene, incident)
     history, inner = inner.split_top(len(others))
     _paint_incidents(frame, scene, history, others)
-    explanation = _explain_stage_or_outcome(scene, incident, stages)[1]
+    explanation = _explanation_title_and_body(scene, incident, stages)[1]
     _paint_lines(frame, inner, _wrap_fitting_paragraphs(explanation, inner))
 
 
@@ -153,8 +153,8 @@ def _paint_chart_panel(
     status, subtitle, legend = ["no incident yet"], "", []
     if incident is not None:
         incidents = scene.view.incidents
-        title = f"{fault_label(scene, incident)} at {clock(scene, incident.began, 2)}"
-        number = [*map(_identity, incidents)].index(_identity(incident)) + 1
+        title = f"{fault_label(scene, incident)} at {format_clock(scene, incident.began, 2)}"
+        number = [*map(_incident_key, incidents)].index(_incident_key(incident)) + 1
         position = f"incident {number} of {len(incidents)}"
         status = [f"{position}: {title}" if len(incidents) > 1 else title, title]
         subtitle = "on one time axis"
@@ -164,7 +164,7 @@ def _paint_chart_panel(
         legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
     else:
         legend.append("bound: the longest time that the settings allow")
-    recovery = shown_recovery(scene, incident, recent=False)
+    recovery = find_recovery(scene, incident, recent_only=False)
     if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
         legend.insert(0, f"{counted(omitted, 'stage')} not in view")
     paint_panel(
@@ -172,7 +172,7 @@ def _paint_chart_panel(
     )
 
 
-def _describe_pending_waits(
+def _describe_stage_blockers(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage], width: int
 ) -> list[StyledSpan]:
     """Describe what an incident's recovery is waiting for. Only the last two waiting stages are
@@ -183,14 +183,14 @@ def _describe_pending_waits(
     lines: list[StyledSpan] = []
     for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
         if not stage.settled and (stage.wait_code or stage.waiting_on):
-            variants, role = stage_note(scene, incident, stage)
+            variants, role = describe_stage_status(scene, incident, stage)
             texts = [f"{title}: {text}" for text in variants]
-            text = first_fitting(texts, width) or clauses_that_fit(texts[-1], width)
+            text = first_fitting(texts, width) or truncate_at_comma(texts[-1], width)
             lines.append((text, role if role == "accent" else "muted"))
     return lines[-2:]
 
 
-def _explain_stage_or_outcome(
+def _explanation_title_and_body(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage]
 ) -> tuple[str, list[StyledSpan]]:
     """Explain the current stage or the outcome of an incident. Return a title and the paragraphs
@@ -205,7 +205,7 @@ def _explain_stage_or_outcome(
     titles, index = stage_titles(scene, stages), current_stage_index(stages)
     if incident.ended:
         outcome = f"{headline(incident, scene.now)}."
-        return "Outcome", [(outcome, ""), *_out_of_order_note(scene, stages, titles)]
+        return "Outcome", [(outcome, ""), *_explain_out_of_order_stages(scene, stages, titles)]
     text = stage_explanation(scene, incident, stages[index].name)
     title = f"{'Now' if stages[index].open else 'Next'}: {titles[index]}"
     others = [
@@ -213,10 +213,10 @@ def _explain_stage_or_outcome(
         for stage, name in zip(stages, titles, strict=True)
         if stage is not stages[index] and (stage.open or stage.wait_code)
     ]
-    return title, [(text, ""), *_out_of_order_note(scene, stages, titles), *others]
+    return title, [(text, ""), *_explain_out_of_order_stages(scene, stages, titles), *others]
 
 
-def _out_of_order_note(
+def _explain_out_of_order_stages(
     scene: Scene, stages: list[IncidentStage], titles: list[str]
 ) -> list[StyledSpan]:
     """Return a note about the last recovery stage that finished out of order, if there is one."""
@@ -232,7 +232,7 @@ def _out_of_order_note(
 def _paint_explanation(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
-    title, paragraphs = _explain_stage_or_outcome(scene, incident, stages)
+    title, paragraphs = _explanation_title_and_body(scene, incident, stages)
     inner = paint_panel(frame, box, title)
     _paint_lines(frame, inner, _wrap_fitting_paragraphs(paragraphs, inner))
 
@@ -254,15 +254,15 @@ def _paint_lines(frame: Frame, box: Box, lines: list[StyledSpan]) -> None:
         frame.text(box.x, y, text, role)
 
 
-def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw one guarantee and its measured result per row. If they don't all fit, violated
     guarantees take priority.
     """
-    measured = measure_claims(scene)
+    measured = check_guarantees(scene)
     awaits_audit = scene.view.load is not None and not discarded_write_count(scene)
     if awaits_audit and all(claim.text != NO_WRITE_LOST for claim in measured):
         measured.insert(
-            0, MeasuredClaim("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
+            0, GuaranteeResult("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
         )
     violated = sum(claim.mark == "no" for claim in measured)
     status = [f"{violated} failing"] if violated else []
@@ -277,16 +277,18 @@ def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
         figure_role = role if claim.mark in ("no", "open") else "muted"
         if x + len(claim.text) + len(claim.figure) < inner.right:
             frame.text(x, y, claim.text, bold=claim.text == NO_WRITE_LOST)
-            frame.right(inner.right, y, claim.figure, figure_role)
+            frame.text_right(inner.right, y, claim.figure, figure_role)
         else:
             frame.text(x, y, fit(claim.brief, inner.right - x), figure_role)
 
 
 def _other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:
-    return [i for i in scene.view.incidents if shown is None or _identity(i) != _identity(shown)]
+    return [
+        i for i in scene.view.incidents if shown is None or _incident_key(i) != _incident_key(shown)
+    ]
 
 
-def _identity(incident: Incident) -> tuple[object, ...]:
+def _incident_key(incident: Incident) -> tuple[object, ...]:
     """Return what identifies an incident even in a copy with corrected stages."""
     return incident.subject, incident.epoch, incident.began, incident.sides, incident.interrupted
 
@@ -294,9 +296,11 @@ def _identity(incident: Incident) -> tuple[object, ...]:
 def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incident]) -> None:
     """Draw the latest incidents that fit. A click on a time goes to the end of that incident."""
     for y, incident in enumerate(incidents[max(0, len(incidents) - box.height) :], start=box.y):
-        x = frame.text(box.x, y, clock(scene, incident.began, 0), "faint")
-        frame.hit(box.x, y, x - box.x, 1, Jump("recovery", incident.subject, at=incident.ended))
+        x = frame.text(box.x, y, format_clock(scene, incident.began, 0), "faint")
+        frame.add_hitbox(
+            box.x, y, x - box.x, 1, ScreenLink("recovery", incident.subject, at=incident.ended)
+        )
         text = headline(incident, scene.now)
         frame.text(
-            x + 2, y, clauses_that_fit(text, box.right - x - 2), "" if incident.ended else "warn"
+            x + 2, y, truncate_at_comma(text, box.right - x - 2), "" if incident.ended else "warn"
         )

@@ -12,50 +12,52 @@ from tui.draw.ring_band import legend_swatch
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import (
+    arcs_and_is_highlighted,
+    diagram_node_labels,
     health_legend_entries,
+    needs_monochrome,
     node_boxes,
-    partition_arcs,
-    picture_labels,
-    ring_segments,
-    uses_shapes,
+    segments_and_legend,
 )
 from tui.screens.panels.ring_state import ring_state
-from tui.screens.recovery.sides import paint_lines, side_lines
-from tui.status.state.placement import partitions_by_node, side_health
-from tui.status.state.sides import Side, network_sides
-from tui.view.format import listed
+from tui.screens.recovery.sides import describe_netsplit_side, paint_lines
+from tui.status.state.placement import partitions_by_node, ring_health_on_side
+from tui.status.state.sides import SplitSide, network_sides
+from tui.view.format import join_spaced
 
 _SIDES_MAX: Final = 3
 
 
-def sides_with_rings(scene: Scene) -> list[tuple[Side, RingTable]]:
+def netsplit_sides_with_rings(scene: Scene) -> list[tuple[SplitSide, RingTable]]:
     """Return the sides of a split with their rings, or nothing if they can't all be drawn."""
     sides = network_sides(scene.view, scene.now) if ring_state(scene).has_ring else []
     rings = [(side, side.ring) for side in sides if side.ring is not None]
     return rings if len(rings) == len(sides) <= _SIDES_MAX else []
 
 
-def paint_side_rings(frame: Frame, scene: Scene, box: Box) -> None:
-    sides = sides_with_rings(scene)
+def paint_ring_per_netsplit_side(frame: Frame, scene: Scene, box: Box) -> None:
+    sides = netsplit_sides_with_rings(scene)
     for index, (side, ring) in enumerate(sides):
         panel, box = box.split_left(box.width // (len(sides) - index))
-        _paint_side(frame, scene, panel, side, ring)
+        _paint_netsplit_side(frame, scene, panel, side, ring)
 
 
-def _paint_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTable) -> None:
-    health = side_health(scene.view, ring, side.nodes)
-    shaped = uses_shapes(scene)
+def _paint_netsplit_side(
+    frame: Frame, scene: Scene, box: Box, side: SplitSide, ring: RingTable
+) -> None:
+    health = ring_health_on_side(scene.view, ring, side.nodes)
+    shaped = needs_monochrome(scene)
     legend = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in health_legend_entries(ring, health, shaped, highlighted=False)
         if entry.partitions
     ]
-    inner = paint_panel(frame, box, "Ring", subtitle=f"of {listed(side.nodes)}", legend=legend)
-    lines = side_lines(scene, side)
+    inner = paint_panel(frame, box, "Ring", subtitle=f"of {join_spaced(side.nodes)}", legend=legend)
+    lines = describe_netsplit_side(scene, side)
     picture, text = inner.split_bottom(len(lines))
     paint_lines(frame, text, lines)
     boxes = node_boxes(
-        scene, ring_state(scene), picture_labels(scene, picture), None, numbered=False
+        scene, ring_state(scene), diagram_node_labels(scene, picture), None, number_replicas=False
     )
     owned, dead = partitions_by_node(ring), SETS[scene.glyphs].dead
     nodes = (
@@ -67,8 +69,8 @@ def _paint_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTabl
     )
     drawing = ClusterDiagram(
         sides=(tuple(nodes),),
-        arcs=partition_arcs(health.partitions, None, shaped)[0],
-        segments=ring_segments(ring, None, None)[0],
+        arcs=arcs_and_is_highlighted(health.partitions, None, shaped)[0],
+        segments=segments_and_legend(ring, None, None)[0],
         glyphs=scene.glyphs,
         colour=scene.colour,
     )

@@ -7,37 +7,39 @@ from typing import Final
 from cluster.analysis.incidents.model import Incident
 from cluster.analysis.incidents.split_stages import CONFLICTS_MAX
 from tui.draw.frame import Frame, StyledVariants
-from tui.draw.panel import Box, first_fitting, fit
+from tui.draw.panel import Box, TextVariants, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.health.rooms import check_rooms
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
-from tui.status.state.sides import Service, Side, network_sides
+from tui.status.state.sides import Service, SplitSide, network_sides
 from tui.status.state.system import engine_info
-from tui.view.format import counted, listed
+from tui.view.format import counted, join_spaced
 
 _REJECTIONS: Final[dict[Service, str]] = {"no-quorum": "no quorum", "no-master": "no master"}
 
 
-def _side_clauses(scene: Scene, side: Side) -> tuple[str, str, str]:
+def _ring_writes_and_hints_texts(scene: Scene, side: SplitSide) -> tuple[str, str, str]:
     """Describe a side's ring or master, what the side accepts, and the hints that it holds."""
     service = "accepts writes" if side.service == "writes" else "rejects writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
         return f"master {side.master}" if side.master else "no master", service, ""
-    others = {*agreement(scene.view, scene.now).observers} - {*side.nodes}
+    others = {*member_agreement(scene.view, scene.now).observers} - {*side.nodes}
     age = "new" if others.isdisjoint(side.ring.members) else "old"
     return f"{age} ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
 
 
-def _side_summary(scene: Scene) -> list[str]:
+def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
     """Describe all sides in one row, in several lengths."""
-    sides = [(s, _side_clauses(scene, s)) for s in network_sides(scene.view, scene.now)]
+    sides = [
+        (s, _ring_writes_and_hints_texts(scene, s)) for s in network_sides(scene.view, scene.now)
+    ]
     forms = (0, 1, 2), (0, 2), (2,)
     return [
         f" {SETS[scene.glyphs].upright} ".join(
-            f"{listed(side.nodes)}: {', '.join(filter(None, (clauses[i] for i in form)))}"
+            f"{join_spaced(side.nodes)}: {', '.join(filter(None, (clauses[i] for i in form)))}"
             for side, clauses in sides
         )
         for form in forms
@@ -45,15 +47,15 @@ def _side_summary(scene: Scene) -> list[str]:
     ]
 
 
-def side_lines(scene: Scene, side: Side) -> list[StyledVariants]:
+def describe_netsplit_side(scene: Scene, side: SplitSide) -> list[StyledVariants]:
     """Describe one side in up to three rows."""
-    view, (ring, service, hints) = scene.view, _side_clauses(scene, side)
+    view, (ring, service, hints) = scene.view, _ring_writes_and_hints_texts(scene, side)
     if side.service != "writes" and _REJECTIONS[side.service] != ring:
         service += f": {_REJECTIONS[side.service]}"
     recent = [view.nodes[name].recent for name in side.nodes]
     failed, tried = sum(r.failed for r in recent), sum(r.tried for r in recent)
     attempts = f"{service}; {failed:,} of {tried:,} recent attempts failed" if failed else service
-    title, served = f"{listed(side.nodes)}: {ring}", ([f"  {attempts}", f"  {service}"], "")
+    title, served = f"{join_spaced(side.nodes)}: {ring}", ([f"  {attempts}", f"  {service}"], "")
     if not hints or side.ring is None:
         return [([title], "title"), served]
     owned = partitions_by_node(side.ring)
@@ -63,7 +65,7 @@ def side_lines(scene: Scene, side: Side) -> list[StyledVariants]:
     return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
 
 
-def _merge_clauses(scene: Scene, incident: Incident | None) -> list[str]:
+def _describe_merge_after_netsplit(scene: Scene, incident: Incident | None) -> list[str]:
     """Describe what the sides have exchanged since the heal. The result is empty before the heal,
     and for an external system, which doesn't report what it merged.
     """
@@ -85,27 +87,29 @@ def _merge_clauses(scene: Scene, incident: Incident | None) -> list[str]:
     ]
 
 
-def split_row(scene: Scene, incident: Incident | None, width: int) -> str:
+def netsplit_summary_line(scene: Scene, incident: Incident | None, width: int) -> str:
     """Summarize the sides of a current split, or the merge after a split, in one row."""
-    merge = _merge_clauses(scene, incident)
+    merge = _describe_merge_after_netsplit(scene, incident)
     merged = [f"Merge: {', '.join(merge[:count])}." for count in range(len(merge), 0, -1)]
-    return first_fitting(_side_summary(scene) or merged, width)
+    return first_fitting(_summarize_netsplit_sides(scene) or merged, width)
 
 
-def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[StyledVariants]]:
+def netsplit_title_and_lines(
+    scene: Scene, incident: Incident | None
+) -> tuple[str, list[StyledVariants]]:
     """Return the title and the rows that describe a current split, or the merge after a split."""
     if sides := network_sides(scene.view, scene.now):
-        lines = [line for side in sides for line in side_lines(scene, side)]
+        lines = [line for side in sides for line in describe_netsplit_side(scene, side)]
         if rooms := len(check_rooms(scene.view, scene.now).duplicated):
             lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))
         return "Sides", lines
-    rows = [[clause] for clause in _merge_clauses(scene, incident)]
+    rows = [[clause] for clause in _describe_merge_after_netsplit(scene, incident)]
     if rows and incident is not None and (keys := incident.sibling_keys):
         rows[1].insert(0, f"{rows[1][0]}: {', '.join(keys[:2])}{', …' * (len(keys) > 2)}")
     return "Merge", [(variants, "") for variants in rows]
 
 
-def paint_lines(frame: Frame, inner: Box, lines: list[StyledVariants]) -> None:
-    for y, (variants, role) in enumerate(lines[: inner.height], start=inner.y):
-        text = first_fitting(variants, inner.width) or fit(variants[-1], inner.width)
-        frame.text(inner.x, y, text, role, bold=role == "title")
+def paint_lines(frame: Frame, box: Box, lines: list[StyledVariants]) -> None:
+    for y, (variants, role) in enumerate(lines[: box.height], start=box.y):
+        text = first_fitting(variants, box.width) or fit(variants[-1], box.width)
+        frame.text(box.x, y, text, role, bold=role == "title")

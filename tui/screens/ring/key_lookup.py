@@ -8,13 +8,13 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.draw.frame import Frame, StyledVariants
-from tui.draw.node_box import NodeBox, node_colours
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.node_box import NodeBox, text_and_fill_colours
+from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
-    fallback_nodes,
+    down_replica_by_fallback,
     node_labels,
-    replicas_on_other_rings,
+    replicas_across_netsplit,
     ring_state,
     shorten,
 )
@@ -22,9 +22,9 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
     Location,
-    fallbacks,
+    format_slot_range,
     hash_tag,
-    slot_range,
+    hint_fallback_nodes,
     write_and_read_quorums,
 )
 from tui.status.state.system import traits_of
@@ -44,7 +44,7 @@ _WITH_MASTER: Final = {
 }
 
 
-class _Chip(NamedTuple):
+class _Badge(NamedTuple):
     text: str
     role: str = "title"
     fill: str = "bar.bg"
@@ -53,7 +53,7 @@ class _Chip(NamedTuple):
 
 class _Step(NamedTuple):
     heading: str
-    chips: list[_Chip]
+    chips: list[_Badge]
     derived: bool = True
     """Whether the step is computed from the previous one, which an arrow shows."""
 
@@ -78,9 +78,9 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     across = _fit_steps_in_row(steps, inner.width)
     if not across and location.key and inner.height >= 7:
         # A long key gets a row of its own, and the mark stands for it in the steps.
-        mark = steps[0]._replace(chips=[_Chip(f" {KEY_MARK} ", "badge", "accent")])
+        mark = steps[0]._replace(chips=[_Badge(f" {KEY_MARK} ", "badge", "accent")])
         if across := _fit_steps_in_row([mark, *steps[1:]], inner.width):
-            _paint_chips(frame, inner.x, inner.y, steps[0].chips, inner.right)
+            _paint_badges(frame, inner.x, inner.y, steps[0].chips, inner.right)
             spare_row = True
     if across and inner.height >= 4:
         rest = inner.split_top(spare_row)[1]
@@ -89,14 +89,14 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     else:
         rest = _paint_steps_vertically(frame, inner, steps)
     note, role = _describe_partition_state(scene, ring, location)
-    rules = _placement_rules(scene, ring, location)
+    rules = _placement_terms_and_meanings(scene, ring, location)
     fits = all(len(term) + len(text) + 2 <= rest.width for term, text in rules)
     if rules and fits and len(rules) < rest.height:
         for y, (term, text) in enumerate(rules, start=rest.y):
             frame.text(frame.text(rest.x, y, term, "title", bold=True) + 2, y, text)
         rest = rest.split_top(len(rules) + (rest.height > len(rules) + 1))[1]
     elif role == "muted" and state.has_ring and not ring.led:
-        note = _short_placement_rules(scene, ring) or note
+        note = _quorum_settings_text(scene, ring) or note
     _paint_fitting_variant(frame, rest, (note, role))
 
 
@@ -120,31 +120,33 @@ def _key_lookup_steps(
     state = ring_state(scene)
     labels = node_labels(tuple(state.states), 10)
 
-    def chip(name: NodeId) -> _Chip:
+    def chip(name: NodeId) -> _Badge:
         condition = state.conditions[name]
         symbol = " " if condition == "up" else state.states[name].glyph(scene.glyphs)
-        return _Chip(f"{symbol}{labels[name]} ", *node_colours(NodeBox(name, "", condition)), name)
+        return _Badge(
+            f"{symbol}{labels[name]} ", *text_and_fill_colours(NodeBox(name, "", condition)), name
+        )
 
     steps: list[_Step] = []
     if location.key:
-        key = _Chip(f" {KEY_MARK} {shorten(location.key, key_width)} ", "badge", "accent")
+        key = _Badge(f" {KEY_MARK} {shorten(location.key, key_width)} ", "badge", "accent")
         digits = f" {location.hash:0{4 if ring.slots else 8}x} "
-        steps += [_Step("key", [key]), _Step("CRC16" if ring.slots else "hash", [_Chip(digits)])]
+        steps += [_Step("key", [key]), _Step("CRC16" if ring.slots else "hash", [_Badge(digits)])]
     replicas = [chip(name) for name in location.replicas]
     if not ring.slots:
-        steps.append(_Step("partition", [_Chip(f" {location.partition} ")]))
+        steps.append(_Step("partition", [_Badge(f" {location.partition} ")]))
     elif location.key:
-        steps.append(_Step("slot", [_Chip(f" {location.slot} ")]))
+        steps.append(_Step("slot", [_Badge(f" {location.slot} ")]))
     else:
-        steps.append(_Step("slots", [_Chip(f" {slot_range(ring, location.partition)} ")]))
+        steps.append(_Step("slots", [_Badge(f" {format_slot_range(ring, location.partition)} ")]))
     if ring.led:
-        steps.append(_Step("master", replicas[:1] or [_Chip(" none ", "badge", "bad")]))
+        steps.append(_Step("master", replicas[:1] or [_Badge(" none ", "badge", "bad")]))
         return [*steps, _Step("replicas", replicas[1:], derived=False)] if replicas[1:] else steps
     steps.append(_Step("replicas", replicas))
-    if state.has_ring and (spare := fallbacks(ring, location.partition)):
-        active = fallback_nodes(state, location)
+    if state.has_ring and (spare := hint_fallback_nodes(ring, location.partition)):
+        active = down_replica_by_fallback(state, location)
         colours = {True: ("badge", "warn"), False: ("muted", "bar.bg")}
-        chips = [_Chip(chip(n).text, *colours[n in active], n) for n in spare[:_FALLBACKS_MAX]]
+        chips = [_Badge(chip(n).text, *colours[n in active], n) for n in spare[:_FALLBACKS_MAX]]
         steps.append(_Step("fallbacks", chips, derived=False))
     return steps
 
@@ -164,15 +166,15 @@ def _fit_steps_in_row(steps: list[_Step], width: int) -> list[_Step]:
     return []
 
 
-def _paint_chips(frame: Frame, x: int, y: int, chips: list[_Chip], end: int) -> None:
-    for index, chip in enumerate(chips):
-        more = f"+{len(chips) - index}"
-        if x + text_width(chip.text) + (len(more) + 1 if index < len(chips) - 1 else 0) > end:
-            frame.text(x, y, first_fitting([more], end - x), "muted")
+def _paint_badges(frame: Frame, x: int, y: int, badges: list[_Badge], max_x: int) -> None:
+    for index, chip in enumerate(badges):
+        more = f"+{len(badges) - index}"
+        if x + text_width(chip.text) + (len(more) + 1 if index < len(badges) - 1 else 0) > max_x:
+            frame.text(x, y, first_fitting([more], max_x - x), "muted")
             return
         frame.text(x, y, chip.text, chip.role, bg=chip.fill, bold=chip.role != "muted")
         if chip.node is not None:
-            frame.hit(x, y, text_width(chip.text), 1, chip.node)
+            frame.add_hitbox(x, y, text_width(chip.text), 1, chip.node)
         x += text_width(chip.text) + 1
 
 
@@ -182,11 +184,11 @@ def _paint_steps_horizontally(frame: Frame, box: Box, steps: list[_Step]) -> Non
         if index:
             x = frame.text(x, box.y + 1, _ARROW if step.derived else "  ", "muted")
         frame.text(x, box.y, step.heading, "muted")
-        _paint_chips(frame, x, box.y + 1, step.chips, box.right)
+        _paint_badges(frame, x, box.y + 1, step.chips, box.right)
         x += step.width
 
 
-def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> Box:
+def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> RemainingBox:
     """Draw a step per row, with arrows between them if there is room. Return the remaining rows."""
     pitch = 2 if box.height > 2 * len(steps) else 1
     x = box.x + _HEADING_WIDTH
@@ -195,11 +197,13 @@ def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> Box:
         if index and pitch == 2 and step.derived:
             frame.text(x + 1, y - 1, "↓", "faint")
         frame.text(box.x, y, step.heading, "muted")
-        _paint_chips(frame, x, y, step.chips, box.right)
+        _paint_badges(frame, x, y, step.chips, box.right)
     return box.split_top(len(steps) * pitch)[1]
 
 
-def _placement_rules(scene: Scene, ring: RingTable, location: Location) -> list[tuple[str, str]]:
+def _placement_terms_and_meanings(
+    scene: Scene, ring: RingTable, location: Location
+) -> list[tuple[str, str]]:
     """Return the terms that decide where a key is stored, each with its meaning."""
     if ring.slots and traits_of(scene.view.nodes).crc16_slots:
         rules = [("slot", f"The key's CRC16 modulo {ring.slots:,}.")]
@@ -218,7 +222,7 @@ def _placement_rules(scene: Scene, ring: RingTable, location: Location) -> list[
     ]
 
 
-def _short_placement_rules(scene: Scene, ring: RingTable) -> list[str]:
+def _quorum_settings_text(scene: Scene, ring: RingTable) -> TextVariants:
     write, read = write_and_read_quorums(scene.view)
     figures = (
         f"N = {ring.replicas}   W = {scene.quorums.w or write}   R = {scene.quorums.r or read}"
@@ -239,18 +243,18 @@ def _describe_partition_state(scene: Scene, ring: RingTable, location: Location)
         if down:
             return [f"{subject}."], "warn"
         return [_WITH_MASTER.get(architecture_of(scene.view), "")], "muted"
-    stored_on = {*location.replicas, *replicas_on_other_rings(state, location)}
+    stored_on = {*location.replicas, *replicas_across_netsplit(state, location)}
     sides = [side for side in state.membership.network_groups if not stored_on.isdisjoint(side)]
     if len(sides) > 1:
         short = "The split divides the replicas."
-        if others := replicas_on_other_rings(state, location):
+        if others := replicas_across_netsplit(state, location):
             short = f"The other ring uses {joined(others)}."
             return [f"{short} The sides can diverge until the split heals.", short], "warn"
         return [f"{short} They can diverge until it heals.", short], "warn"
     if state.membership.network_groups:
         short = "The replicas are on one side."
         return [f"{short} Fallbacks serve the other side.", short], "warn"
-    if active := list(fallback_nodes(state, location)):
+    if active := list(down_replica_by_fallback(state, location)):
         keeps = with_verb(active, "keeps", "keep")
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
         return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"
@@ -274,7 +278,7 @@ def _describe_slot_state(ring: RingTable, location: Location, down: list[NodeId]
         return [f"The master {down[0]} is down.", "The master is down."], "bad"
     neighbours = ring.owners[max(0, location.partition - 1) : location.partition + 2]
     others = {ring.members[row[0]] for row in neighbours if row} - {location.replicas[0]}
-    slots = slot_range(ring, location.partition)
+    slots = format_slot_range(ring, location.partition)
     if others:
         other = joined(sorted(others))
         long = f"Some of slots {slots} may belong to {other}."

@@ -7,7 +7,7 @@ from typing import Final
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable, TransferRow
-from tui.draw.frame import Frame, StyledSpan, StyledText
+from tui.draw.frame import Frame, RowCount, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -17,9 +17,9 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.state.agreement import is_node_monitored
 from tui.status.state.placement import partitions_by_node, primary_partitions_by_node
-from tui.status.state.system import nodes_not_replicating, reports
+from tui.status.state.system import nodes_not_replicating, reports_metric
 from tui.status.text.finding_text import headline
-from tui.view.format import counted, duration, joined, partition_amount, size, with_verb
+from tui.view.format import counted, duration, format_bytes, format_partitions, joined, with_verb
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
@@ -45,7 +45,7 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if inner.width < 26 or inner.height < 1:
         return
     members = [name for name in state.states if name in owned]
-    after = _loads_after_removal(scene, state, ring)
+    after = _replica_counts_without_dead_nodes(scene, state, ring)
     if inner.height >= len(members) + _NOTE_ROWS + 2:
         inner = inner.split_top(1)[1]
     rows = inner.height - (_NOTE_ROWS if inner.height > len(members) or inner.height > 6 else 0)
@@ -54,11 +54,19 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
     notes = [*_rebalance_forecast_notes(ring, after), *_replication_activity_notes(scene)]
     _paint_notes(
-        frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))]
+        frame,
+        rest,
+        [
+            *notes,
+            *_selected_node_notes(scene, state),
+            *(() if notes else _steady_state_notes(ring)),
+        ],
     )
 
 
-def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
+def _replica_counts_without_dead_nodes(
+    scene: Scene, state: RingState, ring: RingTable
+) -> dict[NodeId, int]:
     """Predict how many replicas each node will own after the dead nodes are removed from the ring.
     The prediction is made only while a removal is pending.
     """
@@ -68,12 +76,14 @@ def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dic
     rebalances = due and not ring.led and not state.membership.network_groups
     if not rebalances or config is None or config.profile == "lesson":
         return {}
-    return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack).load()
+    return build_ring(
+        staying, ring.partitions, ring.replicas, config.ring.load_slack
+    ).replica_counts()
 
 
 def _paint_share_bars(
     frame: Frame, scene: Scene, box: Box, ring: RingTable, predicted_counts: dict[NodeId, int]
-) -> int:
+) -> RowCount:
     """Draw a bar per node, and return the number of rows used."""
     state = ring_state(scene)
     owned = state.owned
@@ -98,8 +108,8 @@ def _paint_share_bars(
             x = frame.text(left, y, block * solid, "selection" if selected else "band")
             frame.text(x, y, (block if scene.colour else "▒") * (expected - solid), "warn")
         figures = _format_replica_share(ring, name, count, complete, predicted_counts)
-        frame.runs(box.right - sum(len(text) for text, _ in figures), y, figures)
-        frame.hit(box.x, y, box.width, 1, name)
+        frame.write_spans(box.right - sum(len(text) for text, _ in figures), y, figures)
+        frame.add_hitbox(box.x, y, box.width, 1, name)
     if len(names) == len(members):
         return len(names)
     hidden = [len(owned[name]) for name in set(members).difference(names)]
@@ -110,19 +120,23 @@ def _paint_share_bars(
 
 
 def _format_replica_share(
-    ring: RingTable, name: NodeId, count: int, complete: int, predicted_counts: dict[NodeId, int]
+    ring: RingTable,
+    name: NodeId,
+    owned_count: int,
+    synced_count: int,
+    predicted_counts: dict[NodeId, int],
 ) -> StyledText:
     if ring.led:
         role = "master" if primary_partitions_by_node(ring)[name] else "replica"
-        return [(f"{count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]
+        return [(f"{owned_count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]
     if predicted_counts and name not in predicted_counts:
-        return [(f"{count} {'→ 0':<7}", "bad")]
+        return [(f"{owned_count} {'→ 0':<7}", "bad")]
     if predicted_counts:
-        return [(f"{count} ", ""), (f"{predicted_counts[name] - count:<+7}", "warn")]
-    if complete < count:
-        return [(f"{complete} ", ""), (f"{f'of {count}':<7}", "warn")]
+        return [(f"{owned_count} ", ""), (f"{predicted_counts[name] - owned_count:<+7}", "warn")]
+    if synced_count < owned_count:
+        return [(f"{synced_count} ", ""), (f"{f'of {owned_count}':<7}", "warn")]
     total = sum(len(owners) for owners in ring.owners)
-    return [(f"{count} ", ""), (f"{count / total:>7.1%}", "muted")]
+    return [(f"{owned_count} ", ""), (f"{owned_count / total:>7.1%}", "muted")]
 
 
 def _paint_notes(frame: Frame, box: Box, notes: list[StyledSpan]) -> None:
@@ -160,7 +174,11 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     notes: list[StyledSpan] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
     running = [node for node in view.nodes.values() if node.process != "gone"]
     stalled = nodes_not_replicating(view)
-    notes += [(_transfer(n), "warn") for n in running if n.filling and n.name not in stalled]
+    notes += [
+        (_describe_incoming_transfer(n), "warn")
+        for n in running
+        if n.filling and n.name not in stalled
+    ]
     hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
     for node in running:
         if not view.troubles:
@@ -180,26 +198,28 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     return notes
 
 
-def _transfer(node: NodeView) -> str:
-    text = f"{node.name} is receiving {partition_amount(node.ring, node.filling)}"
+def _describe_incoming_transfer(node: NodeView) -> str:
+    text = f"{node.name} is receiving {format_partitions(node.ring, node.filling)}"
     running: list[TransferRow] = [t for t in node.transfers.values() if t.state == "running"]
     if sources := sorted({row.source for row in running if row.source}):
         rate = sum(row.rate for row in running)
-        return f"{text} from {joined(sources, 3)}{f' at {size(rate)}/s' if rate else ''}."
+        return f"{text} from {joined(sources, 3)}{f' at {format_bytes(rate)}/s' if rate else ''}."
     return f"{text} and waits for {node.waiting_on}." if node.waiting_on else f"{text}."
 
 
-def _selected(scene: Scene, state: RingState) -> list[StyledSpan]:
+def _selected_node_notes(scene: Scene, state: RingState) -> list[StyledSpan]:
     node = scene.view.nodes.get(scene.selected) if scene.selected else None
     if node is None or node.name not in state.states:
         return []
     text = f"{node.name} is {state.states[node.name].label}"
     if state.states[node.name].healthy and is_node_monitored(scene.view, node.name):
-        text += f" and stores {counted(node.keys, 'key')}" if reports(scene.view, "keys") else ""
+        text += (
+            f" and stores {counted(node.keys, 'key')}" if reports_metric(scene.view, "keys") else ""
+        )
     return [(f"{text}.", "muted")]
 
 
-def _at_rest(ring: RingTable) -> list[StyledSpan]:
+def _steady_state_notes(ring: RingTable) -> list[StyledSpan]:
     if ring.led:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:

@@ -18,22 +18,22 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.ring_screen import paint_rings
 from tui.screens.panels.cluster_picture import (
     ClusterSummary,
-    legend,
-    marks_legend,
+    diagram_legend,
+    owner_labels_legend,
     paint_border,
-    paint_picture,
+    paint_cluster_diagram,
     paint_ring_panel,
-    ring_conflict_legend,
-    summarise,
+    ring_disagreement_legend,
+    summarise_cluster,
 )
 from tui.screens.panels.node_roles import paint_roles_panel
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership
 from tui.screens.panels.ring_state import highlighted_location, ring_state
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.ring.replica_shares import paint_shares_panel
-from tui.status.state.observed import shown_ring
+from tui.status.state.observed import ring_to_display
 from tui.status.state.placement import Location, locate_partition
-from tui.view.format import slot_percent
+from tui.view.format import percent_of_ring
 
 _TWO_COLUMNS: Final = 72
 """Width from which the key lookup fits beside the picture."""
@@ -53,7 +53,7 @@ _EVENT_ROWS: Final = 8
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, body = Frame(width, height), body_box(width, height)
-    if (named := shown_ring(scene.view, scene.now, scene.ring)) is not None:
+    if (named := ring_to_display(scene.view, scene.now, scene.ring)) is not None:
         paint_rings(frame, scene, body, named)
     elif width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.source == ON_STAGE:
         _paint_compact_layout(frame, scene, body)
@@ -116,14 +116,18 @@ def _paint_ring(frame: Frame, scene: Scene, box: Box, location: Location | None)
     """Draw the cluster picture without message arrows. A tall panel also lists how many partitions
     are in each state.
     """
-    summary = summarise(scene)
+    summary = summarise_cluster(scene)
     counted = bool(summary.entries) and box.height >= _TALL
     picture, counts = box.inset(1, 1).split_bottom(_COUNT_ROWS if counted else 0)
-    entries = ring_conflict_legend(scene) + marks_legend(summary, picture)
+    entries = ring_disagreement_legend(scene) + owner_labels_legend(summary, picture)
     paint_border(
-        frame, box, summary, entries if counted else legend(scene, summary, location, box), None
+        frame,
+        box,
+        summary,
+        entries if counted else diagram_legend(scene, summary, location, box),
+        None,
     )
-    paint_picture(frame, scene, picture, summary, location, numbered=True)
+    paint_cluster_diagram(frame, scene, picture, summary, location, number_replicas=True)
     _paint_partition_counts(frame, scene, counts.inset(1, 0), summary)
 
 
@@ -134,7 +138,7 @@ def _paint_partition_counts(frame: Frame, scene: Scene, box: Box, summary: Clust
     for y, entry in zip(range(box.y, box.bottom), summary.entries, strict=False):
         count, unit = f"{entry.partitions:>{len(str(ring.partitions))}}", "partitions"
         if ring.slots:
-            count, unit = f"{slot_percent(ring, entry.partitions):>3}%", "of slots"
+            count, unit = f"{percent_of_ring(ring, entry.partitions):>3}%", "of slots"
         x = frame.text(box.x, y, *legend_swatch(entry.arc, scene.glyphs)) + 1
         x = frame.text(x, y, count, "title" if entry.partitions else "faint", bold=True) + 1
         variants = [f"{unit} {entry.long}", entry.long, entry.short]

@@ -11,7 +11,7 @@ from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, fit, paint_panel
 from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
-from tui.scene import Scene, clock
+from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.room_lanes import current_room_moves, locate_room
@@ -21,8 +21,8 @@ from tui.status.health.rooms import (
     is_recovering,
     room_host_liveness,
 )
-from tui.status.state.agreement import agreement
-from tui.view.format import counted, duration, joined, latency, listed, size
+from tui.status.state.agreement import member_agreement
+from tui.view.format import counted, duration, format_bytes, join_spaced, joined, latency
 from tui.view.memo import IdentityCache
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
@@ -51,7 +51,7 @@ def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledTe
         is_merged = isinstance(fact.payload, RoomExited) and fact.payload.why == "lost"
         if phrase is None or fact.at > scene.now or is_merged:
             continue
-        time, node = clock(scene, fact.at, 0), f" {fact.node} "
+        time, node = format_clock(scene, fact.at, 0), f" {fact.node} "
         indent = len(time) + len(node)
         first, *rest = wrap(phrase.text, max(8, box.width - indent)) or [""]
         if len(lines) + 1 + len(rest) > box.height:
@@ -121,16 +121,16 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     node_x, state_x = inner.right - 35, inner.right - 28
     for x, heading in ((inner.x, "room"), (node_x, "node"), (state_x, "state")):
         frame.text(x, inner.y, heading, "muted")
-    frame.right(inner.right - 9, inner.y, "token", "muted")
-    frame.right(inner.right, inner.y, "uptime", "muted")
-    up = room_host_liveness(view, scene.now, agreement(view, scene.now))
+    frame.text_right(inner.right - 9, inner.y, "token", "muted")
+    frame.text_right(inner.right, inner.y, "uptime", "muted")
+    up = room_host_liveness(view, scene.now, member_agreement(view, scene.now))
     duplicates = _duplicated_room_names(scene)
     for y, room in enumerate(shown, inner.y + 1):
         bg = "selected.bg" if room.name == scene.room else ""
         if bg:
             marker = SETS[scene.glyphs].here.ljust(inner.width + 2)
             frame.text(inner.x - 1, y, marker, "selection", bg=bg, bold=True)
-        frame.hit(inner.x, y, inner.width, 1, ROOM + room.name)
+        frame.add_hitbox(inner.x, y, inner.width, 1, ROOM + room.name)
         frame.text(inner.x, y, fit(room.name, node_x - inner.x - 1), "title", bg=bg, bold=bool(bg))
         running = [place for place in room.instances if is_instance_running(view, place, up)]
         if not room.instances:
@@ -142,9 +142,11 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         )
         frame.text(node_x, y, fit(place.node, 6), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
-        frame.right(inner.right - 9, y, f"{place.token.number}", bg=bg)
+        frame.text_right(inner.right - 9, y, f"{place.token.number}", bg=bg)
         if running and place.since and place.state != "failed":
-            frame.right(inner.right, y, _format_uptime(scene.now - place.since), "muted", bg=bg)
+            frame.text_right(
+                inner.right, y, _format_uptime(scene.now - place.since), "muted", bg=bg
+            )
 
 
 def _format_uptime(us: int) -> str:
@@ -163,7 +165,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     status = f"last handoff: {latency(room.lost_us)} down" if room.lost_us >= 0 else ""
     inner = paint_panel(frame, box, room.name, subtitle=room.behaviour, status=(status,))
-    up = room_host_liveness(view, now, agreement(view, now))
+    up = room_host_liveness(view, now, member_agreement(view, now))
     lines: list[StyledText] = [
         [
             (f"{place.node} ", "title"),
@@ -177,7 +179,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
             (f" {duration(now - place.since)}" if place.since else "", "muted"),
             (f"  token {place.token.number}", ""),
             (" (outdated)" if place.superseded_at else "", "warn"),
-            (f"  {size(place.bytes)}" if place.bytes else "", "muted"),
+            (f"  {format_bytes(place.bytes)}" if place.bytes else "", "muted"),
         ]
         for place in room.instances
     ]
@@ -210,7 +212,9 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
         recovery for recovery in scene.view.rooms.recoveries
         if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")
     ]  # fmt: skip
-    lines = [line for line in (_moves_in_progress(scene), _handoff_downtime(scene)) if line]
+    lines = [
+        line for line in (_describe_active_moves(scene), _describe_handoff_downtime(scene)) if line
+    ]
     lines += [_format_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
     if not recoveries:
         lines.append([("No node with rooms has failed yet.", "muted")])
@@ -227,13 +231,13 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     )
 
 
-def _moves_in_progress(scene: Scene) -> StyledText:
+def _describe_active_moves(scene: Scene) -> StyledText:
     moves = current_room_moves(scene.view, scene.now)
     routes = ", ".join(f"{source} to {to} ({len(rooms)})" for (source, to), rooms in moves.items())
     return [("moving: ", "muted"), (routes, "accent")] if routes else []
 
 
-def _handoff_downtime(scene: Scene) -> StyledText:
+def _describe_handoff_downtime(scene: Scene) -> StyledText:
     downtimes = sorted(
         move.lost_us for move in scene.view.rooms.latest_moves.values()
         if move.kind == "handoff" and move.lost_us >= 0 and 0 <= scene.now - move.ended < HANDOFFS_US
@@ -248,7 +252,10 @@ def _handoff_downtime(scene: Scene) -> StyledText:
 def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
     restarted = sum(recovery.began + us <= scene.now for us in recovery.times)
     rooms = counted(recovery.rooms, "room")
-    line: StyledText = [(f"{clock(scene, recovery.began, 0)} ", "muted"), (recovery.node, "title")]
+    line: StyledText = [
+        (f"{format_clock(scene, recovery.began, 0)} ", "muted"),
+        (recovery.node, "title"),
+    ]
     if restarted >= recovery.rooms:
         line += [(f"'s {rooms}", ""), (f" restarted within {duration(recovery.worst_us)}", "good")]
     elif recovery.basis == "believed dead":
@@ -257,7 +264,9 @@ def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> Style
         role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
         line.append((f"'s {rooms}: {restarted:,} restarted", role))
     nodes = list(recovery.nodes)
-    where = f" on {joined(nodes) if len(nodes) <= 2 else listed(nodes, 2)}" if restarted else ""
+    where = (
+        f" on {joined(nodes) if len(nodes) <= 2 else join_spaced(nodes, 2)}" if restarted else ""
+    )
     # The lanes also show the new nodes, so the list is omitted instead of being truncated.
     fits = sum(len(text) for text, _ in line) + len(where) <= width
     return [*line, (where, "muted")] if fits else line

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from tui.draw.frame import ROOM, Frame, Ink, StyledSpan, StyledText, ink_index
+from tui.draw.frame import ROOM, CellStyle, Frame, RowCount, StyledSpan, StyledText, intern_style
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
@@ -21,7 +21,7 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.nodes import paint_nodes_screen
 from tui.screens.observed.processes import paint_processes_screen
 from tui.screens.panels.cluster_picture import paint_ring_panel
-from tui.screens.panels.parts import hidden, matches_filter, visible_names
+from tui.screens.panels.parts import hidden_rows_text, matches_filter, visible_names
 from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, paint_room_panel
 from tui.status.details.room_lanes import (
     LINGER_US,
@@ -31,9 +31,9 @@ from tui.status.details.room_lanes import (
     room_cells_by_node,
 )
 from tui.status.health.rooms import check_rooms
-from tui.status.state.agreement import agreement, is_live
+from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.coverage import has_left, state_of
-from tui.status.state.system import reports
+from tui.status.state.system import reports_metric
 from tui.view.format import abbreviate_names, counted, short_number
 
 # --- lanes ----------------------------------------------------------------------------------------
@@ -54,7 +54,7 @@ _RANK: Final = {mark: rank for rank, mark in enumerate(_WORST)}
 CLICKS_MAX: Final = 2_000
 
 
-class RoomDetail(Struct, frozen=True):
+class DetailLevel(Struct, frozen=True):
     """The level of detail at which rooms are drawn."""
 
     names: bool
@@ -71,18 +71,20 @@ class RoomDetail(Struct, frozen=True):
         return "rooms in ring order" if self.names else "one mark per room, in ring order"
 
 
-def choose_room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: int) -> RoomDetail:
+def choose_detail_level(
+    rooms_by_node: dict[NodeId, list[RoomCell]], width: int, rows: int
+) -> DetailLevel:
     """Choose how much detail to show for each room. The result is the most detailed form in which
     each node's rooms fit in `rows` rows and `width` columns.
     """
-    most = max((len(lane) for lane in lanes.values()), default=0)
-    longest = max((len(cell.room) for lane in lanes.values() for cell in lane), default=1)
+    most = max((len(lane) for lane in rooms_by_node.values()), default=0)
+    longest = max((len(cell.room) for lane in rooms_by_node.values() for cell in lane), default=1)
     named = min(longest, NAME_MAX) + 4
     if most * named <= width * rows and most <= width // named * rows:
-        return RoomDetail(names=True, cell=named)
+        return DetailLevel(names=True, cell=named)
     if most <= width // 2 * rows:
-        return RoomDetail(names=False, cell=2)
-    return RoomDetail(names=False, cell=1, rooms_per_mark=-(-most // (width * rows)))
+        return DetailLevel(names=False, cell=2)
+    return DetailLevel(names=False, cell=1, rooms_per_mark=-(-most // (width * rows)))
 
 
 class RoomLane(Struct, frozen=True):
@@ -91,8 +93,8 @@ class RoomLane(Struct, frozen=True):
     rows: int
 
 
-def room_style(
-    scene: Scene, glyphs: Glyphs, cell: RoomCell, node: NodeId, detail: RoomDetail
+def room_symbol(
+    scene: Scene, glyphs: Glyphs, cell: RoomCell, node: NodeId, detail: DetailLevel
 ) -> StyledSpan:
     """Return the symbol and the colour role with which a room is drawn."""
     match cell.mark:
@@ -123,24 +125,26 @@ def paint_room_cells(
     cells: list[RoomCell],
     x: int,
     width: int,
-    detail: RoomDetail,
+    detail: DetailLevel,
 ) -> None:
     glyphs = SETS[scene.glyphs]
     across = max(1, width // detail.cell)
-    shown = cells if detail.rooms_per_mark == 1 else _merged_cells(cells, detail.rooms_per_mark)
+    shown = (
+        cells if detail.rooms_per_mark == 1 else _worst_cell_per_group(cells, detail.rooms_per_mark)
+    )
     clicks = len(shown) <= CLICKS_MAX
     ground = GROUND if lane.node == scene.selected else ""
-    shape, role = room_style(scene, glyphs, RoomCell(0, "", "serving"), lane.node, detail)
-    plain = shape, ink_index(Ink(role, ground))
+    shape, role = room_symbol(scene, glyphs, RoomCell(0, "", "serving"), lane.node, detail)
+    plain = shape, intern_style(CellStyle(role, ground))
     for index, cell in enumerate(shown[: across * lane.rows]):
         cx, cy = x + index % across * detail.cell, lane.y + index // across
         if clicks and cell.mark != "left":
-            frame.hit(cx, cy, max(1, detail.cell - 1), 1, ROOM + cell.room)
+            frame.add_hitbox(cx, cy, max(1, detail.cell - 1), 1, ROOM + cell.room)
         chosen = cell.room == scene.room and detail.rooms_per_mark == 1
         if cell.mark == "serving" and not chosen and not detail.names:
-            frame.put(cx, cy, *plain)
+            frame.set_cell(cx, cy, *plain)
             continue
-        shape, role = room_style(scene, glyphs, cell, lane.node, detail)
+        shape, role = room_symbol(scene, glyphs, cell, lane.node, detail)
         background, strong = ground, cell.mark not in ("serving", "behind")
         if chosen:
             role, background, strong = "badge", "selection", True
@@ -153,13 +157,13 @@ def paint_room_cells(
         frame.text(cx, cy, shape, role, bg=background, bold=strong)
 
 
-def _merged_cells(cells: list[RoomCell], rooms_per_mark: int) -> list[RoomCell]:
-    """Merge each group of `rooms_per_mark` adjacent rooms into one symbol, which shows the worst state in the
+def _worst_cell_per_group(cells: list[RoomCell], group_size: int) -> list[RoomCell]:
+    """Merge each group of `group_size` adjacent rooms into one symbol, which shows the worst state in the
     group.
     """
     return [
-        min(cells[start : start + rooms_per_mark], key=lambda cell: _RANK[cell.mark])
-        for start in range(0, len(cells), rooms_per_mark)
+        min(cells[start : start + group_size], key=lambda cell: _RANK[cell.mark])
+        for start in range(0, len(cells), group_size)
     ]
 
 
@@ -218,18 +222,20 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     if scene.view.observed.processes:
         paint_processes_screen(frame, scene, body)
         return frame
-    if not reports(scene.view, "rooms"):
+    if not reports_metric(scene.view, "rooms"):
         paint_nodes_screen(frame, scene, body)
         return frame
     if not check_rooms(scene.view, scene.now).total:
-        _paint_without_rooms(frame, scene, body)
+        _paint_empty_state(frame, scene, body)
         return frame
     has_sidebar = width >= _SIDEBAR_MIN_WIDTH
     if has_sidebar:
         sidebar, body = body.split_left(_SIDEBAR_WIDTH)
         paint_room_list(frame, scene, sidebar)
     least_below = 9 if body.height >= 26 else 7 if body.height >= 15 else 0
-    used = _paint_placement(frame, scene, body.split_bottom(least_below)[0], shrink=least_below > 0)
+    used = _paint_rooms_by_node(
+        frame, scene, body.split_bottom(least_below)[0], fit_height=least_below > 0
+    )
     _, below = body.split_top(used)
     selected = scene.room in scene.view.rooms.by_name
     if has_sidebar:
@@ -246,7 +252,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _paint_without_rooms(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_empty_state(frame: Frame, scene: Scene, box: Box) -> None:
     """Say why there are no rooms, and fill the remaining space with the cluster and its events."""
     message, rest = box.split_top(3)
     inner = paint_panel(frame, message, "Rooms")
@@ -256,11 +262,11 @@ def _paint_without_rooms(frame: Frame, scene: Scene, box: Box) -> None:
     paint_events_panel(frame, scene, right)
 
 
-def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> int:
-    """Draw each node's rooms in a lane, and return the panel's height. With `shrink`, the panel
+def _paint_rooms_by_node(frame: Frame, scene: Scene, box: Box, *, fit_height: bool) -> RowCount:
+    """Draw each node's rooms in a lane, and return the panel's height. With `fit_height`, the panel
     omits unused rows.
     """
-    view, membership = scene.view, agreement(scene.view, scene.now)
+    view, membership = scene.view, member_agreement(scene.view, scene.now)
     every = room_cells_by_node(view, scene.now, membership)
     matching = _filter_rooms(scene, every)
     names = [
@@ -282,17 +288,17 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
         return 3
     step = max(1, min(_LANE_ROWS_MAX, (inner.height - 1) // len(shown)))
     rows = step - 1 if step >= 3 else step
-    detail = choose_room_detail({name: matching[name] for name in shown}, cells_width, rows)
+    detail = choose_detail_level({name: matching[name] for name in shown}, cells_width, rows)
     omitted = len(names) - len(shown)
-    if shrink:
+    if fit_height:
         marks = -(-max(len(matching[name]) for name in shown) // detail.rooms_per_mark)
         needed = -(-marks // max(1, cells_width // detail.cell))
         rejecting = any(view.nodes[name].rooms.refused for name in shown)
         rows = min(rows, max(needed, 1 + rejecting))
         step = min(step, rows + 1)
         box = box._replace(height=min(box.height, 3 + step * len(shown) + bool(omitted)))
-    filtered_out = hidden(*(sum(map(len, each.values())) for each in (matching, every)))
-    _paint_placement_border(frame, scene, box)
+    filtered_out = hidden_rows_text(*(sum(map(len, each.values())) for each in (matching, every)))
+    _paint_rooms_panel_border(frame, scene, box)
     x = inner.x + label_width
     frame.text(inner.x, inner.y, "node", "muted")
     caption = first_fitting((filtered_out or detail.caption,), cells_width + gutter)
@@ -300,7 +306,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     for heading, offset in (
         (("rooms", 21), ("queued", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
     ):
-        frame.right(inner.right - offset, inner.y, heading, "muted")
+        frame.text_right(inner.right - offset, inner.y, heading, "muted")
     placed: dict[NodeId, RoomLane] = {}
     for index, name in enumerate(shown):
         lane = placed[name] = RoomLane(name, inner.y + 1 + index * step, rows)
@@ -310,7 +316,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
             frame.text(
                 inner.x - 1, lane.y, SETS[scene.glyphs].here, "selection", bg=GROUND, bold=True
             )
-        frame.hit(inner.x - 1, lane.y, inner.width + 2, rows, name)
+        frame.add_hitbox(inner.x - 1, lane.y, inner.width + 2, rows, name)
         label = fit(labels.get(name, name), name_width).ljust(name_width)
         _paint_node_label(frame, scene, lane, inner.x, label, wide=wide)
         _paint_node_metrics(frame, scene, lane, inner.right, every[name], wide=wide)
@@ -322,7 +328,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     return box.height
 
 
-def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_rooms_panel_border(frame: Frame, scene: Scene, box: Box) -> None:
     glyphs, check = SETS[scene.glyphs], check_rooms(scene.view, scene.now)
     affected = {"duplicate": check.duplicated, "failed": check.failed, "down": check.waiting}
     problems = [f"{len(rooms):,} {word}" for word, rooms in affected.items() if rooms]
@@ -371,19 +377,26 @@ def _filter_rooms(
 def _paint_node_label(
     frame: Frame, scene: Scene, lane: RoomLane, x: int, label: str, *, wide: bool
 ) -> None:
-    state = state_of(scene.view.nodes[lane.node], agreement(scene.view, scene.now), scene.now)
+    state = state_of(
+        scene.view.nodes[lane.node], member_agreement(scene.view, scene.now), scene.now
+    )
     bg = GROUND if lane.node == scene.selected else ""
     x = frame.text(x, lane.y, label, "title", bg=bg, bold=True) + 1
-    x = frame.text(x, lane.y, state.glyph(scene.glyphs), state.role, bg=bg, bold=True) + 1
+    x = frame.text(x, lane.y, state.glyph(scene.glyphs), state.theme_role, bg=bg, bold=True) + 1
     if wide:
         word = first_fitting((state.label, state.word), 9)
         frame.text(
-            x, lane.y, word, "muted" if state.healthy else state.role, bg=bg, bold=not state.healthy
+            x,
+            lane.y,
+            word,
+            "muted" if state.healthy else state.theme_role,
+            bg=bg,
+            bold=not state.healthy,
         )
 
 
 def _paint_node_metrics(
-    frame: Frame, scene: Scene, lane: RoomLane, right: int, cells: list[RoomCell], *, wide: bool
+    frame: Frame, scene: Scene, lane: RoomLane, right_x: int, cells: list[RoomCell], *, wide: bool
 ) -> None:
     """Draw a node's room count, longest mailbox and request rate."""
     node = scene.view.nodes[lane.node]
@@ -391,15 +404,19 @@ def _paint_node_metrics(
     down = 0 if running else sum(1 for cell in cells if cell.mark == "orphan")
     bg = GROUND if lane.node == scene.selected else ""
     count = f"{SETS[scene.glyphs].silent} {down:,}" if down else f"{running:,}"
-    frame.right(
-        right - (21 if wide else 0), lane.y, count, "dead" if down else "", bg=bg, bold=bool(down)
+    frame.text_right(
+        right_x - (21 if wide else 0), lane.y, count, "dead" if down else "", bg=bg, bold=bool(down)
     )
     if not wide or not is_live(node, scene.now):
         return
     rate = node.rooms.answered * 1e6 / node.rooms_us if node.rooms_us else 0.0
-    frame.right(
-        right - 12, lane.y, f"{node.rooms.longest:,}", "" if node.rooms.longest else "muted", bg=bg
+    frame.text_right(
+        right_x - 12,
+        lane.y,
+        f"{node.rooms.longest:,}",
+        "" if node.rooms.longest else "muted",
+        bg=bg,
     )
-    frame.right(right, lane.y, short_number(rate), "" if rate else "muted", bg=bg)
+    frame.text_right(right_x, lane.y, short_number(rate), "" if rate else "muted", bg=bg)
     if node.rooms.refused and lane.rows > 1:
-        frame.right(right, lane.y + 1, f"{node.rooms.refused:,} rejected", "bad", bg=bg)
+        frame.text_right(right_x, lane.y + 1, f"{node.rooms.refused:,} rejected", "bad", bg=bg)

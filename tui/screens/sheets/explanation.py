@@ -17,9 +17,9 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
 from tui.screens.glossary import CLOCK, Explanation, find_glossary_terms
-from tui.screens.glossary.entry import definition_with_values
+from tui.screens.glossary.entry import definition_with_live_values
 from tui.screens.glossary.figures import describe_node_state
-from tui.screens.sheets.sheet import paint_popup, paragraph
+from tui.screens.sheets.sheet import paint_popup, wrap_styled
 from tui.view.text_width import one_char_per_cell
 
 WIDTH_MAX: Final = 100
@@ -42,7 +42,7 @@ class ExplainedWord(NamedTuple):
         return len(self.text)
 
     @property
-    def hit(self) -> ClickRegion:
+    def click_region(self) -> ClickRegion:
         """The cells that the term covers."""
         return ClickRegion(self.x, self.y, self.width, 1, "")
 
@@ -62,51 +62,55 @@ def first_glossary_word(words: list[ExplainedWord]) -> ExplainedWord | None:
     return next((word for word in words if word.y), None)
 
 
-def relocate_word(words: list[ExplainedWord], before: ExplainedWord | None) -> ExplainedWord | None:
+def find_word_after_redraw(
+    words: list[ExplainedWord], previous: ExplainedWord | None
+) -> ExplainedWord | None:
     """Find a previously selected glossary term again after the screen has been redrawn. The term
     may have moved.
     """
-    if before is None:
+    if previous is None:
         return None
-    matches = [word for word in words if word.explanation is before.explanation]
+    matches = [word for word in words if word.explanation is previous.explanation]
     return min(
-        matches, key=lambda word: (abs(word.y - before.y), abs(word.x - before.x)), default=None
+        matches, key=lambda word: (abs(word.y - previous.y), abs(word.x - previous.x)), default=None
     )
 
 
 def text_and_explanation_at(
-    frame: Frame, scene: Scene, words: list[ExplainedWord], hit: ClickRegion
+    frame: Frame, scene: Scene, words: list[ExplainedWord], region: ClickRegion
 ) -> tuple[str, str]:
     """Return the text of a number or a name on the screen, and its explanation. The explanation is
     empty if there is none.
     """
-    row = one_char_per_cell(frame.chars[hit.y])
-    text = "".join(frame.row(hit.y)[hit.x : hit.x + hit.width]).strip()
+    row = one_char_per_cell(frame.chars[region.y])
+    text = "".join(frame.row_cells(region.y)[region.x : region.x + region.width]).strip()
     if text in scene.view.nodes:
         return text, describe_node_state(scene, NodeId(text))
     if _CLOCK.fullmatch(text):
-        return text, definition_with_values(CLOCK, scene)
-    word = _word_for(row, words, hit)
-    return text, definition_with_values(word.explanation, scene) if word is not None else ""
+        return text, definition_with_live_values(CLOCK, scene)
+    word = _nearest_label(row, words, region)
+    return text, definition_with_live_values(word.explanation, scene) if word is not None else ""
 
 
-def _word_for(row: str, words: list[ExplainedWord], hit: ClickRegion) -> ExplainedWord | None:
+def _nearest_label(
+    row_text: str, words: list[ExplainedWord], region: ClickRegion
+) -> ExplainedWord | None:
     """Return the glossary term that serves as the label of a number on the screen."""
-    x, end = hit.x, hit.x + hit.width
+    x, end = region.x, region.x + region.width
 
     def distance(word: ExplainedWord) -> int:
         return max(word.x - end, x - word.x - word.width, 0)
 
-    same_row = [word for word in words if word.y == hit.y]
+    same_row = [word for word in words if word.y == region.y]
     within = [word for word in same_row if not distance(word)]
     if within:
         return within[0]
-    start = max((match.end() for match in _END.finditer(row, 0, x)), default=0)
-    after = _END.search(row, end)
+    start = max((match.end() for match in _END.finditer(row_text, 0, x)), default=0)
+    after = _END.search(row_text, end)
     clause = [w for w in same_row if w.x >= start and (after is None or w.x < after.start())]
     if clause:
         return min(clause, key=distance)
-    above = [word for word in words if HEADER_ROWS <= word.y < hit.y and not distance(word)]
+    above = [word for word in words if HEADER_ROWS <= word.y < region.y and not distance(word)]
     return above[-1] if above else same_row[0] if same_row else None
 
 
@@ -116,7 +120,7 @@ def paint_explanation(
     """Draw the explanation popup over a frame, without covering the row that is being explained."""
     area = body_box(frame.width, frame.height)
     width = min(area.width - 4, WIDTH_MAX)
-    lines = [line for part in text.split("\n") for line in paragraph(part, width)]
+    lines = [line for part in text.split("\n") for line in wrap_styled(part, width)]
     above, box = area.split_bottom(len(lines) + 2)
     if anchor.y >= above.bottom:
         box, _ = area.split_top(box.height)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.commands import offered_commands
+from tui.commands import available_commands
 from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
@@ -16,7 +16,7 @@ from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
-from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, paragraph
+from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, wrap_styled
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import counted
 
@@ -107,8 +107,8 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
         and (controls_simulation(scene) or not key.simulated)
         and is_supported(key.action, scene)
-        and (scene.can_inject_faults or not key.fault)
-        and not (scene.foreign and key.process)
+        and (scene.can_inject_faults or not key.injects_fault)
+        and not (scene.foreign and key.needs_process_control)
         and (key.action not in conditional or key.when(scene))
     )
 
@@ -130,19 +130,21 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     )
     sections: dict[str, list[StyledText]] = {
         "Main shortcuts": [*labelled_lines("1 to 0", tabs, _CAP, width), *shortcut_lines(main)],
-        "Faults": shortcut_lines([key for key in others if key.fault]),
-        "Other shortcuts": shortcut_lines([key for key in others if not key.fault]),
+        "Faults": shortcut_lines([key for key in others if key.injects_fault]),
+        "Other shortcuts": shortcut_lines([key for key in others if not key.injects_fault]),
         "Commands (type : first)": _command_help_lines(scene, width),
     }
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
     if scene.stepping is not None:
         about = about | {"flow": _ABOUT_STEP_MODE}
-    symbols = _state_legend_lines(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
-    lines = [*paragraph(about[screen], width), *symbols]
-    lines += paragraph("To look up a term such as quorum, type :explain quorum.", width, "muted")
+    symbols = _state_legend_lines(
+        SETS[scene.glyphs], width, show_suspect=has_suspect_state(scene.view)
+    )
+    lines = [*wrap_styled(about[screen], width), *symbols]
+    lines += wrap_styled("To look up a term such as quorum, type :explain quorum.", width, "muted")
     if scene.can_inject_faults and not scene.foreign:
         advice = "press d" if scene.can_step else f"run {PROGRAM} sim and press d"
-        lines += paragraph(f"To control each message in step mode, {advice}.", width, "muted")
+        lines += wrap_styled(f"To control each message in step mode, {advice}.", width, "muted")
     for title, rows in sections.items():
         if rows:
             lines += [[], [(title, "title")], *rows]
@@ -153,7 +155,9 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
 
 def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     column = min(COMMAND, width // 3)
-    available = offered_commands(can_inject_faults=scene.can_inject_faults, can_step=scene.can_step)
+    available = available_commands(
+        can_inject_faults=scene.can_inject_faults, can_step=scene.can_step
+    )
     opens_tab = [
         each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"
     ]
@@ -165,7 +169,7 @@ def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     return lines
 
 
-def _state_legend_lines(glyphs: Glyphs, width: int, *, suspects: bool) -> list[StyledText]:
+def _state_legend_lines(glyphs: Glyphs, width: int, *, show_suspect: bool) -> list[StyledText]:
     """Return the legend of the node states."""
     entries: StyledText = [
         (f"{glyphs.alive} alive  ", "alive"),
@@ -175,7 +179,7 @@ def _state_legend_lines(glyphs: Glyphs, width: int, *, suspects: bool) -> list[S
         (f"{glyphs.joining} joining  ", "joining"),
         (f"{glyphs.left} left, or self", "muted"),
     ]
-    if not suspects:
+    if not show_suspect:
         del entries[1]
     fits = sum(len(text) for text, _ in entries) <= width
     return [entries] if fits else [entries[:3], entries[3:]]

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tui.draw.frame import ColourRole, Frame, StyledText, ink_at, ink_index
+from tui.draw.frame import ColourRole, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, paint_panel
 from tui.screens.panels.wrapping import wrap
 
 
-def paragraph(text: str, width: int, role: ColourRole = "") -> list[StyledText]:
+def wrap_styled(text: str, width: int, role: ColourRole = "") -> list[StyledText]:
     """Return the lines of a wrapped text."""
     return [[(line, role)] for line in wrap(text, max(1, width), break_on_hyphens=False)]
 
 
 def labelled_lines(
-    label: str, text: str, column: int, width: int, role: ColourRole = "accent"
+    label: str, text: str, label_width: int, width: int, role: ColourRole = "accent"
 ) -> list[StyledText]:
-    """Return the lines of a label and its text, which starts in `column`. A long label gets its own line."""
-    rows = [[(" " * column, ""), *line] for line in paragraph(text, width - column)]
-    if len(label) >= column or not rows:
+    """Return the lines of a label and its text, which starts in `label_width`. A long label gets its own line."""
+    rows = [[(" " * label_width, ""), *line] for line in wrap_styled(text, width - label_width)]
+    if len(label) >= label_width or not rows:
         return [[(label, role)], *rows]
-    return [[(label.ljust(column), role), *rows[0][1:]], *rows[1:]]
+    return [[(label.ljust(label_width), role), *rows[0][1:]], *rows[1:]]
 
 
 def paint_popup(
@@ -50,7 +50,7 @@ def paint_popup(
             clipped = text[: max(0, inner.right - x)]
             x = sheet.text(x, y, clipped, role, bold=role in ("title", "accent"))
     used = {index for row in sheet.inks for index in row}
-    tinted = {index: ink_index(ink_at(index)._replace(bg="sheet.bg")) for index in used}
+    tinted = {index: intern_style(style_by_id(index)._replace(bg="sheet.bg")) for index in used}
     sheet.inks = [[tinted[index] for index in row] for row in sheet.inks]
     frame.remove_click_targets(box.y, box.height)
     frame.paste(sheet, box.x, box.y)

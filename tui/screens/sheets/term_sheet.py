@@ -10,10 +10,10 @@ from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.glossary import describe_current_value
-from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, paragraph
-from tui.status.state.observed import count_of, ring_name, shown_ring
+from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, wrap_styled
+from tui.status.state.observed import format_count, ring_name, ring_to_display
 from tui.status.state.system import engine_info
-from tui.terms import TERM_NAMES, Term, look_up, not_found
+from tui.terms import TERM_NAMES, Term, look_up, unknown_term_message
 
 _WIDTH_MAX: Final = 88
 _LABEL_WIDTH: Final = 15
@@ -28,8 +28,8 @@ def paint_glossary_popup(frame: Frame, scene: Scene, word: str = "") -> None:
     width = min(area.width, _WIDTH_MAX) - 4
     term = look_up(word)
     if term is None:
-        known = paragraph(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
-        lines = [*paragraph(not_found(word), width), [], *known]
+        known = wrap_styled(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
+        lines = [*wrap_styled(unknown_term_message(word), width), [], *known]
     else:
         lines = _definition_lines(scene, term, width)
     if len(lines) + 2 > area.height:
@@ -53,20 +53,23 @@ def _definition_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
         "Manual": f"{PROGRAM} help {term.page}" if term.page else "",
     }
     if (engine := engine_info(scene.view)) is not None:  # The other details describe masterless.
-        details = {f"In {engine.engine}": _ring_values(scene, term), "Now": details["Now"]}
-    lines: list[StyledText] = [*paragraph(term.definition, width), []]
+        details = {
+            f"In {engine.engine}": _describe_ring_replication(scene, term),
+            "Now": details["Now"],
+        }
+    lines: list[StyledText] = [*wrap_styled(term.definition, width), []]
     for label, text in details.items():
         if text:
             lines += labelled_lines(label, text, _LABEL_WIDTH, width, "muted")
     return lines
 
 
-def _ring_values(scene: Scene, term: Term) -> str:
+def _describe_ring_replication(scene: Scene, term: Term) -> str:
     """Describe the replication of the shown named ring, if the term concerns replication."""
-    ring = shown_ring(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.ring)
     if ring is None or term.name not in ("quorum", "replica", "replication factor", "ring"):
         return ""
     layout, terms = ring.layout, ring.layout.terms
     name = f"{terms.ring} {ring_name(scene.view, ring, scene.ring)}"
-    text = f"Each {terms.range} of {name} has {count_of(layout.replicas, terms.replica)}"
+    text = f"Each {terms.range} of {name} has {format_count(layout.replicas, terms.replica)}"
     return f"{text}, and {terms.quorum} needs {layout.quorum}." if layout.quorum else f"{text}."

@@ -53,13 +53,13 @@ class _Row(NamedTuple):
     choice: int | None = None
 
 
-def _message_row(message: StepMessage, choice: int | None) -> _Row:
+def _message_row(message: StepMessage, menu_index: int | None) -> _Row:
     state = "held" if message.fate == "held" else "blocked" if message.behind else ""
-    text = f"{message.sender} → {message.receiver}  {message.kind if choice is None else message.label}"
-    return _Row(text, "muted" if choice is None else "", state, choice)
+    text = f"{message.sender} → {message.receiver}  {message.kind if menu_index is None else message.label}"
+    return _Row(text, "muted" if menu_index is None else "", state, menu_index)
 
 
-def _choice_rows(steps: StepView) -> list[_Row]:
+def _message_and_timer_rows(steps: StepView) -> list[_Row]:
     state = steps.state
     rows = [_message_row(message, index) for index, message in enumerate(state.messages)]
     rows += [_Row("TIMERS", "muted")] * bool(state.timers)
@@ -75,18 +75,18 @@ def _choice_rows(steps: StepView) -> list[_Row]:
     return [heading._replace(suffix="g hides"), *others, *rows]
 
 
-def paint_choices(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     """Draw the messages in flight and the timers. The list scrolls to keep the selection in view."""
-    rows, height = _choice_rows(steps), max(0, box.height - 2)
+    rows, height = _message_and_timer_rows(steps), max(0, box.height - 2)
     position = next((i for i, row in enumerate(rows) if row.choice == steps.selected), 0)
     first = 0 if steps.shows_background and not steps.selected else max(0, position + 1 - height)
     hidden = len(rows) - height
     legend = [[(f"{hidden} more", "notice")]] if hidden > 0 else []
-    status = format_key_label("↑↓ choose", scene) if steps.choices else ""
+    status = format_key_label("↑↓ choose", scene) if steps.pending_items else ""
     area = paint_panel(
         frame, box, "In flight", status=[status], status_role="accent", legend=legend
     )
-    if not steps.choices:
+    if not steps.pending_items:
         text = HOW_TO_START if scene.takes_keys else "No message is waiting."
         rows[:0] = [_Row(line, "muted") for line in wrap(text, max(10, area.width))]
     for y, row in enumerate(rows[first : first + area.height], area.y):
@@ -97,19 +97,21 @@ def paint_choices(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None
         room = area.width - len(row.suffix) - bool(row.suffix)
         text = fit(row.text if len(row.text) <= room else row.text.replace("  ", " ", 1), room)
         frame.text(area.x, y, text, "title" if selected else row.role, bg=bg, bold=selected)
-        frame.right(area.right, y, row.suffix, "warn" if row.suffix.isalpha() else "muted", bg=bg)
+        frame.text_right(
+            area.right, y, row.suffix, "warn" if row.suffix.isalpha() else "muted", bg=bg
+        )
         if row.choice is not None:
-            frame.hit(area.x, y, area.width, 1, f"{CHOICE_TARGET}{row.choice}")
+            frame.add_hitbox(area.x, y, area.width, 1, f"{CHOICE_TARGET}{row.choice}")
 
 
-def paint_selected(frame: Frame, steps: StepView, box: Box) -> None:
+def paint_selection_details(frame: Frame, steps: StepView, box: Box) -> None:
     """Draw the content of the selected message, or the effect of the selected timer."""
-    choice, details = steps.choice, ()
+    choice, details = steps.selected_item, ()
     if isinstance(choice, StepMessage):
         transport = "over TCP" if choice.tcp else "over UDP"
         area = paint_panel(frame, box, "Message", subtitle=f"{choice.kind}, {transport}")
         purpose = _PURPOSES[choice.kind].format(by=choice.sender, to=choice.receiver)
-        details, texts = choice.details, [purpose, _transport_rule(choice)]
+        details, texts = choice.details, [purpose, _explain_delivery_semantics(choice)]
         if choice.behind:
             texts.reverse()
     elif choice is not None:
@@ -137,7 +139,7 @@ def paint_selected(frame: Frame, steps: StepView, box: Box) -> None:
             y += len(lines)
 
 
-def _transport_rule(message: StepMessage) -> str:
+def _explain_delivery_semantics(message: StepMessage) -> str:
     if message.behind:
         return f'TCP delivers in order, so it waits behind "{message.behind}".'
     if CLIENT in (message.sender, message.receiver):
@@ -147,7 +149,7 @@ def _transport_rule(message: StepMessage) -> str:
     return "Neither node notices if it is dropped."
 
 
-def replica_rows(state: StepState, box: Box) -> int:
+def replica_panel_height(state: StepState, box: Box) -> int:
     """Return the height of the Replicas panel at the bottom of `box`."""
     rows, limit = len(state.replicas) + 2, box.height // 2
     with_forecast = rows + len(wrap(state.forecast, max(10, box.width - 4))) * bool(state.forecast)

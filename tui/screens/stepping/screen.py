@@ -6,13 +6,18 @@ from typing import Final
 
 from cluster.values.steps import StepState
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_badge, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_tab_row, paint_timeline_and_footer
 from tui.screens.chrome.verdict_bar import ROW
 from tui.screens.panels.wrapping import wrap
-from tui.screens.stepping.panels import paint_choices, paint_replicas, paint_selected, replica_rows
+from tui.screens.stepping.panels import (
+    paint_next_step_menu,
+    paint_replicas,
+    paint_selection_details,
+    replica_panel_height,
+)
 from tui.screens.stepping.sequence import paint_sequence
 from tui.view.key_operation import describe_operation
 from tui.view.stepping import StepView
@@ -36,7 +41,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     assert steps is not None
     body = body_box(width, height)
     if width < _FULL_SIZE_MIN[0] or body.height < _FULL_SIZE_MIN[1] or _is_portrait(body):
-        paint_compact(frame, scene, body)
+        paint_compact_layout(frame, scene, body)
     else:
         _paint_panels(frame, scene, steps, body)
     paint_tab_row(frame, scene, "flow")
@@ -46,50 +51,50 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> None:
-    box, width = _paint_sentence(frame, scene, body, steps.state, titled=True), body.width
+    box, width = _paint_last_step_text(frame, scene, body, steps.state, titled=True), body.width
     side = _SIDE_COLUMNS[width >= _WIDE]
     if body.height >= _TALL:
-        box, replicas = box.split_bottom(replica_rows(steps.state, box))
+        box, replicas = box.split_bottom(replica_panel_height(steps.state, box))
         left, right = box.split_left(width - side)
     else:
         left, right = box.split_left(width - side)
-        left, replicas = left.split_bottom(replica_rows(steps.state, left))
+        left, replicas = left.split_bottom(replica_panel_height(steps.state, left))
     paint_sequence(frame, scene, steps, left)
     paint_replicas(frame, scene, steps.state, replicas)
     choices, selected = right.split_bottom(min(12, right.height // 2))
-    paint_choices(frame, scene, steps, choices)
-    paint_selected(frame, steps, selected)
+    paint_next_step_menu(frame, scene, steps, choices)
+    paint_selection_details(frame, steps, selected)
 
 
 def _is_portrait(box: Box) -> bool:
     return box.width < _PORTRAIT[0] and box.height >= _PORTRAIT[1]
 
 
-def _paint_column(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+def _paint_stacked_layout(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     """Draw the sequence if it fits, and below it the choices and the replicas."""
-    choices, replicas = box.split_bottom(replica_rows(steps.state, box))
+    choices, replicas = box.split_bottom(replica_panel_height(steps.state, box))
     if choices.height >= _SEQUENCE_ROWS_MIN + _CHOICE_ROWS:
         sequence, choices = choices.split_bottom(_CHOICE_ROWS)
         paint_sequence(frame, scene, steps, sequence)
-    paint_choices(frame, scene, steps, choices)
+    paint_next_step_menu(frame, scene, steps, choices)
     paint_replicas(frame, scene, steps.state, replicas)
 
 
-def paint_compact(frame: Frame, scene: Scene, box: Box) -> None:
+def paint_compact_layout(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw only the choices, the replicas and the last step, for a box of about 80 by 11 cells.
     A narrow box has no room for the replicas, unless it is high enough for a column of panels.
     """
     if (steps := scene.stepping) is not None:
         is_portrait = _is_portrait(box)
-        box = _paint_sentence(frame, scene, box, steps.state, titled=False)
+        box = _paint_last_step_text(frame, scene, box, steps.state, titled=False)
         if is_portrait:
-            _paint_column(frame, scene, steps, box)
+            _paint_stacked_layout(frame, scene, steps, box)
             return
         if box.width < _FULL_SIZE_MIN[0]:
-            paint_choices(frame, scene, steps, box)
+            paint_next_step_menu(frame, scene, steps, box)
             return
         left, right = box.split_left(box.width // 2)
-        paint_choices(frame, scene, steps, left)
+        paint_next_step_menu(frame, scene, steps, left)
         paint_replicas(frame, scene, steps.state, right)
 
 
@@ -105,7 +110,9 @@ def paint_banner(frame: Frame, steps: StepView) -> None:
     frame.text(x, ROW, first_fitting(hints, frame.width - x - 1), bg="warn.bg")
 
 
-def _paint_sentence(frame: Frame, scene: Scene, box: Box, state: StepState, *, titled: bool) -> Box:
+def _paint_last_step_text(
+    frame: Frame, scene: Scene, box: Box, state: StepState, *, titled: bool
+) -> RemainingBox:
     """Draw the explanation of the last step at the bottom of `box`, and return the rest of the box."""
     rows = max(1, min(SENTENCE_ROWS_MAX, box.height // 3))
     stale = [op for op in scene.finished_operations if op.missed and op.step == state.serial]

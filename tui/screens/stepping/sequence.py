@@ -11,7 +11,12 @@ from cluster.values.steps import RESPONSE_KINDS, StepMessage, StepNote
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.screens.messages.sequence_diagram import LANE_GAP_MIN, DiagramStyle, Lane, paint_diagram
+from tui.screens.messages.sequence_diagram import (
+    LANE_GAP_MIN,
+    DiagramStyle,
+    Lifeline,
+    paint_diagram,
+)
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.text.quorums import quorum_rule
 from tui.view.stepping import StepView
@@ -23,11 +28,11 @@ _ROLE_COLUMNS: Final = 10
 """Columns per lifeline from which each node's role fits above it."""
 
 
-def _lane_name(name: str) -> NodeId:
-    return CLIENT if name == values.CLIENT else NodeId(name)
+def _lifeline_id(participant: str) -> NodeId:
+    return CLIENT if participant == values.CLIENT else NodeId(participant)
 
 
-def _row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
+def _to_sequence_row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
     if isinstance(entry, StepNote):
         node = NodeId(entry.node)
         return SequenceRow(_NO_FACT, "note", node, node, (entry.text, "stored"), "good", "", ())
@@ -37,8 +42,8 @@ def _row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
     return SequenceRow(
         _NO_FACT,
         "reply" if entry.kind in RESPONSE_KINDS else "request",
-        _lane_name(entry.sender),
-        _lane_name(entry.receiver),
+        _lifeline_id(entry.sender),
+        _lifeline_id(entry.receiver),
         (entry.label + fate, entry.kind + fate, entry.kind, shortest),
         _ROLES.get(entry.fate, "warn"),
         "",
@@ -48,9 +53,9 @@ def _row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
     )
 
 
-def _lanes(
+def _choose_lifelines(
     scene: Scene, rows: list[SequenceRow], roles: dict[NodeId, str], width: int
-) -> list[Lane]:
+) -> list[Lifeline]:
     """Return the lifelines that fit. The selected node, the latest participants and the nodes with a
     role come first. The other nodes are added only if they leave room for the labels.
     """
@@ -63,15 +68,15 @@ def _lanes(
     for name in sorted(names, key=lambda name: (len(name), name)):
         process = node.process if (node := scene.view.nodes.get(name)) else ""
         state = "down" if process == "gone" else "doubtful" if process == "paused" else "up"
-        lanes.append(Lane(name, state if name else "client"))
+        lanes.append(Lifeline(name, state if name else "client"))
     return lanes
 
 
 def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
-    rows = [_row(entry, box.width - 4) for entry in state.history]
+    rows = [_to_sequence_row(entry, box.width - 4) for entry in state.history]
     roles = {NodeId(name): role for name, role in state.roles.items()}
-    lanes = _lanes(scene, rows, roles, box.width - 4)
+    lanes = _choose_lifelines(scene, rows, roles, box.width - 4)
     legend = [[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]]
     has_roles = box.width >= _ROLE_COLUMNS * len(lanes)
     if not has_roles:
@@ -89,7 +94,9 @@ def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> Non
         legend=legend,
     )
     diagram = SequenceDiagram(tuple(rows), roles if has_roles else {}, frozenset())
-    chosen = next((i for i, entry in enumerate(state.history) if entry == steps.choice), None)
+    chosen = next(
+        (i for i, entry in enumerate(state.history) if entry == steps.selected_item), None
+    )
     last = len(rows) - 1
     last_hidden = last - area.height + 1 + bool(diagram.roles)
     focus = chosen if chosen is not None and chosen <= last_hidden else last

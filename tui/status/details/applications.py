@@ -54,17 +54,19 @@ def adjacent_application(view: ClusterView, node: NodeId | None, name: str, step
     return names[(names.index(current.name) + step) % len(names)]
 
 
-def _visible_children(children: list[int], processes: tuple[SupervisedProcess, ...]) -> list[int]:
+def _visible_child_indexes(
+    child_indexes: list[int], processes: tuple[SupervisedProcess, ...]
+) -> list[int]:
     """Return the indexes of the children to show, keeping at most `ALIKE_MAX` identical workers."""
     workers_by_module: dict[str, list[int]] = {}
-    for index in children:
+    for index in child_indexes:
         process = processes[index]
         if not process.name and not process.supervises:
             workers_by_module.setdefault(process.module, []).append(index)
     omitted: set[int] = set()
     for indexes in workers_by_module.values():
         omitted.update(sorted(indexes, key=lambda index: -processes[index].queue)[ALIKE_MAX:])
-    return [index for index in children if index not in omitted]
+    return [index for index in child_indexes if index not in omitted]
 
 
 def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[TreeLine]:
@@ -81,7 +83,7 @@ def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[Tre
 
     def add_subtree(index: int, branch: str, indent: str) -> None:
         process = processes[index]
-        children = _visible_children(children_by_parent.get(index, []), processes)
+        children = _visible_child_indexes(children_by_parent.get(index, []), processes)
         lines.append(TreeLine(branch, process))
         more = max(0, process.children - len(children))
         for child in children:
@@ -92,6 +94,6 @@ def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[Tre
         if more:
             lines.append(TreeLine(indent + LAST, more=more))
 
-    for index in _visible_children(children_by_parent.get(TOP, []), processes):
+    for index in _visible_child_indexes(children_by_parent.get(TOP, []), processes):
         add_subtree(index, "", "")
     return lines

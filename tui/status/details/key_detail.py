@@ -25,9 +25,9 @@ from cluster.facts import (
 from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from cluster.values.versions import Context, SiblingShown, join_contexts, node_of_actor
+from cluster.values.versions import Context, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
+from tui.view.format import StatusLine, Tone, counted, join_spaced, joined, latency
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy
 from tui.view.trace import Trace
 
@@ -73,7 +73,7 @@ def format_context(context: Context) -> str:
     )
 
 
-def value_text(sibling: SiblingShown) -> str:
+def value_text(sibling: SiblingJson) -> str:
     """Return a short description of a value."""
     match sibling.kind:
         case "deleted":
@@ -94,7 +94,9 @@ def value_text(sibling: SiblingShown) -> str:
             return f"{sibling.kind} {sibling.value}"
 
 
-def locate_key(key: str, ring: RingTable | None) -> tuple[int, int, tuple[NodeId, ...]]:
+def key_hash_partition_owners(
+    key: str, ring: RingTable | None
+) -> tuple[int, int, tuple[NodeId, ...]]:
     """Return a key's hash, its partition, and its owners in order of preference."""
     raw = key.encode()
     if ring is None:
@@ -142,13 +144,13 @@ def replica_summary(inspection: Inspection, owners: tuple[NodeId, ...]) -> Statu
     return StatusLine(" ".join(parts), "warn" if parts[1:] else "good", " ".join(parts[:2]))
 
 
-def query_unavailable_reason(live: bool, following: bool, simulated: bool) -> str:
+def query_unavailable_reason(is_connected: bool, shows_present: bool, simulated: bool) -> str:
     """Return the reason why the nodes can't be queried now, or an empty string if they can."""
     if simulated:
         return "This view can't query simulated nodes, so it shows only where the key belongs."
-    if not following:
+    if not shows_present:
         return "Stored values are available only live, so this shows where the key belonged."
-    return "" if live else "No node is reachable, so this shows only where the key belongs."
+    return "" if is_connected else "No node is reachable, so this shows only where the key belongs."
 
 
 # --- the history of a key ----------------------------------------------------------------------------
@@ -178,14 +180,14 @@ class KeyEvent(Struct, frozen=True):
 
 def key_history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -> list[KeyEvent]:
     """Return the known events of a key up to `now`, oldest first."""
-    facts = TraceIndex(trace).facts_for_key(key_in_facts(key))
+    facts = TraceIndex(trace).facts_for_key(truncate_key(key))
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
     by_time = attrgetter("at", "node", "dot")
     events = sorted(filter(None, lines), key=by_time)[-KEY_EVENTS_MAX:]
-    return sorted([*_write_history_events(copies), *events], key=by_time)
+    return sorted([*_events_for_stored_values(copies), *events], key=by_time)
 
 
-def key_in_facts(key: str) -> str:
+def truncate_key(key: str) -> str:
     """Truncate a key in the same way as nodes do in the events that they report. Long keys with the
     same prefix become indistinguishable.
     """
@@ -201,12 +203,12 @@ class UsedKey(NamedTuple):
     at: int
 
 
-def used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
+def recently_used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
     """Return up to `limit` recently used keys, newest first. A key is omitted if the trace
     truncated it or masked a control character, because that label would name another key.
     """
     keys: dict[str, UsedKey] = {}
-    for fact in TraceIndex(trace).operations():
+    for fact in TraceIndex(trace).operation_starts():
         match fact.payload:
             case OperationStarted(key=key, kind=kind) if key and key[-1] != "…" and "·" not in key:
                 keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
@@ -220,25 +222,25 @@ def used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
 def count_replaced_values(copies: tuple[KeyCopy, ...]) -> int:
     """Return the number of values that were written to the key but that no replica stores any more."""
     written = sum(merge_causal_contexts(copies).values())
-    return max(0, written - len(_stored_siblings(copies)))
+    return max(0, written - len(_siblings_by_version(copies)))
 
 
-def _stored_siblings(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingShown]:
+def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingJson]:
     return {(s.actor, s.counter): s for c in copies if c.held for s in c.held.siblings}
 
 
-def _write_history_events(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
+def _events_for_stored_values(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
     """Return a history entry for the write of each stored value of a key. The entry also names the
     replicas on which the value has since been overwritten.
     """
     events: list[KeyEvent] = []
-    for dot, sibling in _stored_siblings(copies).items():
+    for dot, sibling in _siblings_by_version(copies).items():
         holders = [c.node for c in copies
                    if c.held and dot in {(s.actor, s.counter) for s in c.held.siblings}]  # fmt: skip
         replaced_on = [c.node for c in copies
                 if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
-        newer = f", replaced on {listed(replaced_on)}" if replaced_on else ""
-        text = f"{value_text(sibling)} stored on {listed(holders)}{newer}"
+        newer = f", replaced on {join_spaced(replaced_on)}" if replaced_on else ""
+        text = f"{value_text(sibling)} stored on {join_spaced(holders)}{newer}"
         tone = "muted" if replaced_on else "plain"
         label = f"{sibling.replica}:{sibling.counter}"
         events.append(KeyEvent(sibling.written_at, NodeId(sibling.replica), text, tone, label))
@@ -260,7 +262,7 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
             return KeyEvent(at, node, f"a read returned {siblings} siblings", "warn")
         case OperationFinished(kind=kind, outcome=outcome, replicas=replicas, took_us=took):
             tone: Tone = "plain" if outcome in ("ok", "absent") else "warn"
-            acknowledgements = f", acknowledged by {listed(replicas)}" if replicas else ""
+            acknowledgements = f", acknowledged by {join_spaced(replicas)}" if replicas else ""
             text = f"{kind}: {_OUTCOMES.get(outcome, outcome)} after {latency(took)}"
             return KeyEvent(at, node, text + acknowledgements, tone)
         case SiblingsKept(count=count):
@@ -268,7 +270,7 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
                 at, node, f"concurrent write: keeps {counted(count, 'sibling')}", "warn"
             )
         case ReadRepaired(replicas=replicas):
-            return KeyEvent(at, node, f"read repair updated {listed(replicas)}", "good")
+            return KeyEvent(at, node, f"read repair updated {join_spaced(replicas)}", "good")
         case HintStored(target=target):
             return KeyEvent(at, node, f"stored a hint for {target}")
         case _:

@@ -24,8 +24,14 @@ from cluster.values.snapshot import DurationBuckets, percentile_us
 from tui.view.format import counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterSample, ClusterView, Sample
-from tui.view.series import Series, fill_gaps, in_slots, longest_report_gap, per_second
-from tui.view.trace import FAMILIES, family_totals
+from tui.view.series import (
+    Series,
+    aggregate_by_time_slot,
+    fill_gaps,
+    max_slots_between_samples,
+    per_second,
+)
+from tui.view.trace import FAMILIES, message_counts_by_family
 
 # --- plot selection ----------------------------------------------------------------------------------
 
@@ -60,7 +66,7 @@ change of the last fifteen minutes.
 """
 
 
-class Change(Struct, frozen=True):
+class MemberChange(Struct, frozen=True):
     """A membership change, and the time that it took to reach all live nodes."""
 
     began: int
@@ -71,26 +77,26 @@ class Change(Struct, frozen=True):
     open: bool = False
 
 
-def membership_changes(view: ClusterView, now: int) -> list[Change]:
+def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
     """Return the membership changes of the last fifteen minutes, oldest first."""
-    recent: list[Change] = []
+    recent: list[MemberChange] = []
     for disagreement in view.disagreements:
         if now - SPAN_US_MAX < disagreement.began <= now:
             has_ended = bool(disagreement.ended) and disagreement.ended <= now
             took = (disagreement.ended if has_ended else now) - disagreement.began
             recent.append(
-                Change(disagreement.began, max(0, took), disagreement.text, not has_ended)
+                MemberChange(disagreement.began, max(0, took), disagreement.text, not has_ended)
             )
     return recent
 
 
-def time_axis_span_us(changes: list[Change], now: int) -> int:
+def time_axis_span_us(changes: list[MemberChange], now: int) -> int:
     """Return the length of the time axis that fits all the given changes, in microseconds."""
     oldest = now - changes[0].began if changes else 0
     return next((span for span in SPANS_US if oldest < span * 19 // 20), SPAN_US_MAX)
 
 
-def change_chart_end_us(now: int, span_us: int, columns: int) -> int:
+def convergence_axis_end_us(now: int, span_us: int, columns: int) -> int:
     """Return the time at the right edge of the chart of membership changes.
 
     The edge is the end of the current time slot. A new change is therefore visible immediately, and
@@ -101,7 +107,7 @@ def change_chart_end_us(now: int, span_us: int, columns: int) -> int:
 
 
 def convergence_series(
-    changes: list[Change], end: int, span_us: int, columns: int
+    changes: list[MemberChange], end_us: int, span_us: int, columns: int
 ) -> list[list[float | None]]:
     """Return chart data for how many seconds each membership change took to reach all nodes.
 
@@ -111,14 +117,14 @@ def convergence_series(
     completed: list[float | None] = [None] * columns
     spreading: list[float | None] = [None] * columns
     for change in changes:
-        column = columns - 1 - (end - change.began) * columns // span_us
+        column = columns - 1 - (end_us - change.began) * columns // span_us
         row = spreading if change.open else completed
         if 0 <= column < columns:
             row[column] = max(row[column] or 0.0, change.took_us / 1e6)
     return [completed, spreading]
 
 
-def convergence_summary(changes: list[Change], *, median: bool = True) -> str:
+def convergence_summary(changes: list[MemberChange], *, show_median: bool = True) -> str:
     """Summarize how long membership changes took to spread."""
     if not changes:
         return ""
@@ -129,7 +135,7 @@ def convergence_summary(changes: list[Change], *, median: bool = True) -> str:
         return f"still spreading after {duration(worst.took_us)}{description}"
     summary = f"{counted(len(changes), 'change')}, worst {duration(worst.took_us)}"
     description = f" ({worst.text})" if worst.text else ""
-    return f"{summary}{description}" + f", median {duration(times[len(times) // 2])}" * median
+    return f"{summary}{description}" + f", median {duration(times[len(times) // 2])}" * show_median
 
 
 # --- theoretical gossip convergence ---------------------------------------------------------------
@@ -157,23 +163,25 @@ class GossipForecast(Struct, frozen=True):
     period_us: int
 
     @property
-    def nodes(self) -> int:
+    def node_count(self) -> int:
         """Number of nodes that must receive the update, including the first."""
         return len(self.times_us)
 
     @property
     def time_to_half_us(self) -> int:
         """Expected time in microseconds until half of the nodes, rounded up, have the update."""
-        return self.times_us[(self.nodes + 1) // 2 - 1]
+        return self.times_us[(self.node_count + 1) // 2 - 1]
 
     @property
-    def all_us(self) -> int:
+    def time_to_all_us(self) -> int:
         """Expected time in microseconds until all nodes have the update."""
         return self.times_us[-1]
 
 
-def gossip_forecast(nodes: int, peer_count: int, config: MembershipConfig) -> GossipForecast | None:
-    """Predict how an update spreads among `nodes` nodes, each of which selects its targets from
+def gossip_forecast(
+    node_count: int, peer_count: int, config: MembershipConfig
+) -> GossipForecast | None:
+    """Predict how an update spreads among `node_count` nodes, each of which selects its targets from
     `peer_count` peers.
 
     The model is the simple stochastic epidemic (N. T. J. Bailey, "A simple stochastic epidemic",
@@ -194,23 +202,23 @@ def gossip_forecast(nodes: int, peer_count: int, config: MembershipConfig) -> Go
     Return None if there are fewer than two nodes or more than `NODES_MAX`, or if the fanout is
     zero.
     """
-    if not 2 <= nodes <= NODES_MAX or config.gossip_fanout < 1:
+    if not 2 <= node_count <= NODES_MAX or config.gossip_fanout < 1:
         return None
-    peer_count = max(peer_count, nodes - 1)
+    peer_count = max(peer_count, node_count - 1)
     fanout = min(config.gossip_fanout, peer_count)
     if fanout == peer_count:
         at_once = config.gossip_period_us // 2
-        return GossipForecast((0, *[at_once] * (nodes - 1)), fanout, config.gossip_period_us)
+        return GossipForecast((0, *[at_once] * (node_count - 1)), fanout, config.gossip_period_us)
     wait = peer_count * config.gossip_period_us / fanout
-    times = accumulate((wait / (k * (nodes - k)) for k in range(1, nodes)), initial=0.0)
+    times = accumulate((wait / (k * (node_count - k)) for k in range(1, node_count)), initial=0.0)
     return GossipForecast(tuple(round(t) for t in times), fanout, config.gossip_period_us)
 
 
-def max_gossip_spread_us(nodes: int, config: MembershipConfig) -> int:
+def max_gossip_spread_us(node_count: int, config: MembershipConfig) -> int:
     """Return the time in microseconds for gossip to reach all nodes at full fanout, plus a margin
     of two rounds.
     """
-    rounds = ceil(log(max(2, nodes)) / log(config.gossip_fanout + 1)) + 2
+    rounds = ceil(log(max(2, node_count)) / log(config.gossip_fanout + 1)) + 2
     return rounds * config.gossip_period_us
 
 
@@ -236,21 +244,21 @@ class Curve(Struct, frozen=True):
     role: str
 
     @property
-    def latest(self) -> float | None:
+    def latest_value(self) -> float | None:
         """The most recent value within the last three slots, or None if they are all gaps."""
         return next((v for v in reversed(self.values[-3:]) if v is not None), None)
 
 
-def axis_end(now: int, columns: int, plot_index: int = 0) -> int:
+def axis_end_us(now: int, columns: int, plot_index: int = 0) -> int:
     """Return the time at the right edge of a plot, which is the end of the last complete time slot.
 
     `plot_index` is the plot's position on the screen. It staggers the times at which the plots scroll.
     """
-    slot = _slot_width_us(columns)
+    slot = _column_duration_us(columns)
     return (now - LATE_US - plot_index * PLOT_STAGGER_US) // slot * slot
 
 
-def _slot_width_us(columns: int) -> int:
+def _column_duration_us(columns: int) -> int:
     return max(1, SPAN_US // max(1, columns))
 
 
@@ -266,18 +274,22 @@ def latency_curves(
     view: ClusterView, now: int, columns: int, kind: RequestKind, plot_index: int = 0
 ) -> list[Curve]:
     """Return the cluster-wide latency percentiles in milliseconds. Slots without requests are gaps."""
-    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
 
     def aggregate(slot: Sequence[Sample]) -> DurationBuckets:
         rates = (sample.rates for sample in slot)
         return _merge_histograms(r.put_times if kind == "put" else r.get_times for r in rates)
 
-    rows = [in_slots(n.samples, span, kind, aggregate) for n in view.nodes.values() if n.samples]
-    return _CURVES.of(rows, kind, lambda: _percentiles(rows))
+    rows = [
+        aggregate_by_time_slot(n.samples, span, kind, aggregate)
+        for n in view.nodes.values()
+        if n.samples
+    ]
+    return _CURVES.get_for_all(rows, kind, lambda: _percentile_curves(rows))
 
 
-def _percentiles(rows: list[Sequence[DurationBuckets | None]]) -> list[Curve]:
-    merged = [_merge_histograms(filter(None, slot)) for slot in zip(*rows, strict=True)]
+def _percentile_curves(node_histograms: list[Sequence[DurationBuckets | None]]) -> list[Curve]:
+    merged = [_merge_histograms(filter(None, slot)) for slot in zip(*node_histograms, strict=True)]
     if not any(merged):
         return []
     curves: list[Curve] = []
@@ -311,36 +323,45 @@ def throughput_curves(
     The rates come from the built-in workload if one is running, and otherwise from the nodes that
     handled the requests.
     """
-    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
     load = view.load
     if load is not None and load.interval_us:
         scale = 1e6 / load.interval_us
 
         def mean_rates(slot: Sequence[ClusterSample]) -> Sequence[float] | None:
             rates = [(m.answers_per_s, m.failed * scale) for m in slot if m.answers_per_s >= 0]
-            return _mean(rates) if rates else None
+            return _column_means(rates) if rates else None
 
-        rows: list[MetricsPerSlot] = [in_slots(view.history, span, ("workload", scale), mean_rates)]
+        rows: list[MetricsPerSlot] = [
+            aggregate_by_time_slot(view.history, span, ("workload", scale), mean_rates)
+        ]
     else:
         histories = (node.samples for node in view.nodes.values() if node.samples)
-        rows = [in_slots(each, span, "answered", _mean_operation_rates) for each in histories]
-    gap = longest_report_gap(view.nodes.values(), span[2])
-    return _CURVES.of(rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap))
+        rows = [
+            aggregate_by_time_slot(each, span, "answered", _mean_ok_and_failed_rates)
+            for each in histories
+        ]
+    gap = max_slots_between_samples(view.nodes.values(), span[2])
+    return _CURVES.get_for_all(
+        rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap)
+    )
 
 
-def _build_throughput_curves(rows: list[MetricsPerSlot], columns: int, gap: int) -> list[Curve]:
-    succeeded, failed = (_sum_across_nodes(rows, index, columns, gap) for index in (0, 1))
+def _build_throughput_curves(
+    rates: list[MetricsPerSlot], columns: int, max_gap: int
+) -> list[Curve]:
+    succeeded, failed = (_sum_across_nodes(rates, index, columns, max_gap) for index in (0, 1))
     if not any((*succeeded, *failed)):
         return []
     return [Curve("ok", tuple(succeeded), "good"), Curve("failed", tuple(failed), "bad")]
 
 
-def _mean_operation_rates(slot: Sequence[Sample]) -> Sequence[float]:
+def _mean_ok_and_failed_rates(samples: Sequence[Sample]) -> Sequence[float]:
     rates: list[OperationRates] = []
-    for sample in slot:
+    for sample in samples:
         succeeded = max(0, sample.rates.puts + sample.rates.gets - sample.rates.failed)
         rates.append((per_second(sample, succeeded), per_second(sample, sample.rates.failed)))
-    return _mean(rates)
+    return _column_means(rates)
 
 
 # --- messages ------------------------------------------------------------------------------------
@@ -360,17 +381,21 @@ def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 
     """Return the cluster's bytes or messages per second for each message family, omitting families
     without traffic.
     """
-    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
     unit = traffic_unit(view)
     aggregate = _mean_byte_rates if unit == "bytes" else _mean_message_rates
-    rows = [in_slots(n.samples, span, unit, aggregate) for n in view.nodes.values() if n.samples]
-    return _CURVES.of(rows, unit, lambda: _traffic_curves(rows, columns))
+    rows = [
+        aggregate_by_time_slot(n.samples, span, unit, aggregate)
+        for n in view.nodes.values()
+        if n.samples
+    ]
+    return _CURVES.get_for_all(rows, unit, lambda: _traffic_curves(rows, columns))
 
 
-def _traffic_curves(rows: list[MetricsPerSlot], columns: int) -> list[Curve]:
+def _traffic_curves(node_rates: list[MetricsPerSlot], columns: int) -> list[Curve]:
     curves: list[Curve] = []
     for index, ((label, _), role) in enumerate(zip(FAMILIES, _ROLES, strict=True)):
-        values = _sum_across_nodes(rows, index, columns)
+        values = _sum_across_nodes(node_rates, index, columns)
         if any(values):
             curves.append(Curve(label, tuple(values), role))
     curves.sort(key=lambda curve: -sum(value or 0.0 for value in curve.values))
@@ -380,13 +405,18 @@ def _traffic_curves(rows: list[MetricsPerSlot], columns: int) -> list[Curve]:
 _NO_TRAFFIC: Final = (0,) * len(FAMILIES)
 
 
-def _mean_byte_rates(slot: Sequence[Sample]) -> Sequence[float]:
-    return _mean([[per_second(s, sums) for sums in s.bytes_by_family or _NO_TRAFFIC] for s in slot])
+def _mean_byte_rates(samples: Sequence[Sample]) -> Sequence[float]:
+    return _column_means(
+        [[per_second(s, sums) for sums in s.bytes_by_family or _NO_TRAFFIC] for s in samples]
+    )
 
 
-def _mean_message_rates(slot: Sequence[Sample]) -> Sequence[float]:
-    return _mean(
-        [[per_second(s, sums) for sums in family_totals(s.sent) or _NO_TRAFFIC] for s in slot]
+def _mean_message_rates(samples: Sequence[Sample]) -> Sequence[float]:
+    return _column_means(
+        [
+            [per_second(s, sums) for sums in message_counts_by_family(s.sent) or _NO_TRAFFIC]
+            for s in samples
+        ]
     )
 
 
@@ -419,21 +449,25 @@ def gauge_curves(
     """Return the plot line of a per-node metric, combined across nodes. The list is empty if every
     node reported only zero.
     """
-    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
 
     def mean(slot: Sequence[Sample]) -> float:
         return sum(map(gauge.value, slot)) / len(slot)
 
-    rows = [in_slots(n.samples, span, gauge, mean) for n in view.nodes.values() if n.samples]
+    rows = [
+        aggregate_by_time_slot(n.samples, span, gauge, mean)
+        for n in view.nodes.values()
+        if n.samples
+    ]
 
     def combine_across_nodes() -> list[Curve]:
-        gap = longest_report_gap(view.nodes.values(), span[2])
+        gap = max_slots_between_samples(view.nodes.values(), span[2])
         filled = (fill_gaps(row, gap) for row in rows)
         slots = ([v for v in slot if v is not None] for slot in zip(*filled, strict=True))
         values = tuple(gauge.combine(slot) if slot else None for slot in slots)
         return [Curve(gauge.word, values, "accent")] if any(values) else []
 
-    return _CURVES.of(rows, gauge, combine_across_nodes)
+    return _CURVES.get_for_all(rows, gauge, combine_across_nodes)
 
 
 def node_count_curves(
@@ -442,13 +476,13 @@ def node_count_curves(
     """Return two plot lines: the number of reporting nodes, and the number of nodes whose member
     list is out of date.
     """
-    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
 
     def counts(slot: Sequence[ClusterSample]) -> Sequence[float]:
         outdated = max(sum(map(bool, m.behind.values())) for m in slot)
         return min(len(m.behind) for m in slot), outdated
 
-    rows: list[MetricsPerSlot] = [in_slots(view.history, span, "nodes", counts)]
+    rows: list[MetricsPerSlot] = [aggregate_by_time_slot(view.history, span, "nodes", counts)]
     reporting, outdated = (tuple(_sum_across_nodes(rows, index, columns)) for index in (0, 1))
     if not any(reporting):
         return []
@@ -458,20 +492,24 @@ def node_count_curves(
 # --- slots ---------------------------------------------------------------------------------------
 
 
-def _mean(rows: Sequence[Sequence[float]]) -> Sequence[float]:
+def _column_means(rows: Sequence[Sequence[float]]) -> Sequence[float]:
     """Return the element-wise mean of rows of equal length."""
     return tuple(sum(column) / len(rows) for column in zip(*rows, strict=True))
 
 
-def _sum_across_nodes(rows: list[MetricsPerSlot], index: int, columns: int, gap: int = 1) -> Series:
-    """Return the sum of the metric at `index` across all nodes, for each time slot.
+def _sum_across_nodes(
+    node_metrics: list[MetricsPerSlot], metric_index: int, columns: int, max_gap_slots: int = 1
+) -> Series:
+    """Return the sum of the metric at `metric_index` across all nodes, for each time slot.
 
-    Gaps of up to `gap` slots in each node's series are filled first. If no node has a value for a
+    Gaps of up to `max_gap_slots` slots in each node's series are filled first. If no node has a value for a
     slot, the sum for that slot is None.
     """
     total: Series = [None] * columns
-    for row in rows:
-        series = fill_gaps([None if slot is None else slot[index] for slot in row], gap)
+    for row in node_metrics:
+        series = fill_gaps(
+            [None if slot is None else slot[metric_index] for slot in row], max_gap_slots
+        )
         for column, value in enumerate(series):
             if value is not None:
                 total[column] = (total[column] or 0.0) + value

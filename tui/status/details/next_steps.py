@@ -11,8 +11,8 @@ from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
 from tui.status.state.legacy_findings import is_legacy
-from tui.status.state.system import engine_info, is_launched, traits_of
-from tui.status.text.finding_text import describe, headline
+from tui.status.state.system import engine_info, is_locally_managed, traits_of
+from tui.status.text.finding_text import describe_finding, headline
 from tui.view.format import joined
 from tui.view.model import ClusterView
 
@@ -24,8 +24,12 @@ def full_finding_text(view: ClusterView, finding: Finding) -> str:
     reported the problem.
     """
     if finding in view.troubles:
-        return describe(finding)
-    return describe(replace(finding, clients_served=False)) if finding.alarm else long_text(finding)
+        return describe_finding(finding)
+    return (
+        describe_finding(replace(finding, clients_served=False))
+        if finding.alarm
+        else long_text(finding)
+    )
 
 
 NOT_MOUNTED: Final = "if the disks were just not mounted, `status` explains how to recover the keys"
@@ -45,11 +49,11 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     """
     if engine_info(view) is None:
         assessment = assess_health(view, now)
-        if (alarm := assessment.alarm("http-fails")) and (failing := alarm.nodes):
+        if (alarm := assessment.find_alarm("http-fails")) and (failing := alarm.nodes):
             endpoints = "its HTTP API" if len(failing) == 1 else "their HTTP APIs"
             restart = f"restart {joined(failing)}"
-            return _action_texts([f"{restart}, or restore access to {endpoints}", restart])
-        return _action_texts([NOT_MOUNTED]) if assessment.alarm("new-disks") else []
+            return _label_next_steps([f"{restart}, or restore access to {endpoints}", restart])
+        return _label_next_steps([NOT_MOUNTED]) if assessment.find_alarm("new-disks") else []
     outlooks = [f"{finding.outlook}." for finding in view.troubles if finding.outlook][:1]
     problems = [finding for finding in view.troubles if finding.alarm] or alarms(view, now)
     if finding := next((each for each in problems if each.next_step or is_legacy(each)), None):
@@ -60,20 +64,20 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         # While all requests succeed, the step can be to wait.
         is_urgent = not (finding.clients_served and is_complete)
         label = "Action needed" if is_urgent else "Next step"
-        fallback = _SEE_DIAGNOSIS if is_launched(view) else _SEE_STATUS
+        fallback = _SEE_DIAGNOSIS if is_locally_managed(view) else _SEE_STATUS
         steps = [finding.detail or headline(finding), *steps]
-        return [*outlooks, *_action_texts(steps, label, fallback)]
+        return [*outlooks, *_label_next_steps(steps, label, fallback)]
     is_waiting = any(not incident.ended for incident in view.incidents)
     unexplained = [each for each in problems if each.code != "member-away" or not is_waiting]
     if not unexplained:
         reminders = (f for f in view.troubles if f.code == "recovery-progress" and f.next_step)
         steps = [step for each in reminders for step in (each.next_step, each.short_step)]
-        return [*outlooks, *(_action_texts(steps, "Next step") if steps else ())]
+        return [*outlooks, *(_label_next_steps(steps, "Next step") if steps else ())]
     texts = (full_finding_text(view, unexplained[0]), headline(unexplained[0], brief=True))
     return [*outlooks, *(f"Unresolved: {text}." for text in texts), "A problem is unresolved."]
 
 
-def _action_texts(
+def _label_next_steps(
     steps: list[str], label: str = "Action needed", fallback: tuple[str, ...] = _SEE_STATUS
 ) -> list[str]:
     return [*(f"{label}: {step}." for step in steps if step), *fallback]

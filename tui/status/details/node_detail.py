@@ -14,15 +14,15 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.values.members import MemberState, NodeId
-from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.agreement import Agreement, is_live, member_agreement
 from tui.status.state.coverage import common_ring, state_of
-from tui.status.state.legacy_findings import disk_cause
-from tui.status.state.member_views import seen_alive_by
+from tui.status.state.legacy_findings import disk_error_cause
+from tui.status.state.member_views import alive_votes_and_peer_count
 from tui.status.stories.story import LATE_US
-from tui.view.format import StatusLine, Tone, counted, duration, listed, partition_amount
+from tui.view.format import StatusLine, Tone, counted, duration, format_partitions, join_spaced
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView, Sample
-from tui.view.series import mean, operations_per_second, per_second, slowest_us
+from tui.view.series import mean, operations_per_second, per_second, worst_p99_us
 
 NOW_US: Final = 2_000_000
 """Microseconds over which a current value is averaged."""
@@ -74,9 +74,9 @@ def median_latency_ms(sample: Sample) -> float:
     return max(sample.rates.put_p50_us, sample.rates.get_p50_us) / 1_000
 
 
-def slowest_ms(sample: Sample) -> float:
+def p99_latency_ms(sample: Sample) -> float:
     """Return the higher of the p99 read and write latencies, in milliseconds."""
-    return slowest_us(sample) / 1_000
+    return worst_p99_us(sample) / 1_000
 
 
 def stored_hint_count(sample: Sample) -> float:
@@ -112,16 +112,16 @@ def network_kb_per_second(sample: Sample) -> float:
 # --- status summary ------------------------------------------------------------------------------
 
 
-def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
+def summarize_node(view: ClusterView, name: NodeId, now: int) -> StatusLine:
     """Summarize a node's state in one sentence, most severe problem first. The short form fits an
     80-column screen.
     """
     node = view.nodes[name]
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     state = state_of(node, membership, now)
     tone: Tone = "good" if state.healthy else "bad" if state.word in ("dead", "gone") else "warn"
     if state.word == "refusing":
-        cause = disk_cause(node.refusal, node.disk_cause)
+        cause = disk_error_cause(node.refusal, node.disk_cause)
         tone, parts = "bad", [f"cannot write to its disk ({cause})", *_activity_phrases(node, now)]
     elif not is_live(node, now) or not state.healthy:
         parts = _down_node_phrases(view, node, membership, now)
@@ -155,9 +155,9 @@ def _down_node_phrases(
         parts.append(
             f"{verb} {state.word} according to {state.agreeing} of {membership.subjects[node.name].observers} peers"
         )
-    if waiting := hints_stored_for(view, node.name, membership):
+    if waiting := hint_counts_by_holder(view, node.name, membership):
         hints = counted(sum(waiting.values()), "hint")
-        parts.append(f"has {hints} waiting on {listed(list(waiting))}")
+        parts.append(f"has {hints} waiting on {join_spaced(list(waiting))}")
     return parts
 
 
@@ -167,7 +167,7 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
         parts.append("is drained" if node.drain.done else "is draining")
     if node.filling:
         waiting = f" (waiting for {node.waiting_on})" if node.waiting_on else ""
-        parts.append(f"is receiving {partition_amount(node.ring, node.filling)}{waiting}")
+        parts.append(f"is receiving {format_partitions(node.ring, node.filling)}{waiting}")
     if node.hints:
         stored = " and ".join(f"{counted(h.count, 'hint')} for {h.target}" for h in node.hints)
         if len(node.hints) > 2:
@@ -175,7 +175,10 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
             stored = f"{counted(total, 'hint')} for {len(node.hints)} nodes"
         oldest = min(hint.oldest_at for hint in node.hints)
         parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
-    load, p99 = metric_trend(node, now, operations_per_second), metric_trend(node, now, slowest_ms)
+    load, p99 = (
+        metric_trend(node, now, operations_per_second),
+        metric_trend(node, now, p99_latency_ms),
+    )
     noise = NOISE_FACTOR * max(1, load.usual) ** 0.5
     if load.ratio_to_usual >= BUSIER and load.now - load.usual >= noise:
         parts.append(f"has {load.ratio_to_usual:.1f}× its usual load")
@@ -189,27 +192,29 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
 def _healthy_node_phrases(
     view: ClusterView, node: NodeView, membership: Agreement, now: int
 ) -> list[str]:
-    alive, peers = seen_alive_by(view, membership, node.name)
+    alive, peers = alive_votes_and_peer_count(view, membership, node.name)
     if peers:
         parts = [f"is alive according to {alive} of {counted(peers, 'reporting peer')}"]
     else:
         parts = ["is the only reporting node"]
     unreachable = MemberState.SUSPECT, MemberState.DEAD
     if down := [name for name, belief in node.beliefs.items() if belief.state in unreachable]:
-        parts.append(f"can't reach {listed(down)}")
+        parts.append(f"can't reach {join_spaced(down)}")
     load = metric_trend(node, now, operations_per_second)
     if load.now > 0:
         parts.append(f"coordinates {load.now:.0f} operations per second")
     return parts
 
 
-def hints_stored_for(view: ClusterView, name: NodeId, membership: Agreement) -> dict[NodeId, int]:
+def hint_counts_by_holder(
+    view: ClusterView, target: NodeId, membership: Agreement
+) -> dict[NodeId, int]:
     """Return the number of hints that each reporting node stores for this node."""
     return {
         other: depth.count
         for other in membership.observers
         for depth in view.nodes[other].hints
-        if depth.target == name and depth.count
+        if depth.target == target and depth.count
     }
 
 
@@ -219,7 +224,7 @@ _ROOMS: Final = IdentityCache[tuple[str, ...]](64)
 NAMED: Final = 8
 
 
-def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
+def room_count_and_names(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
     """Return the number of rooms on a node, and the names of the first few."""
     count = view.rooms.instance_counts.get(name, 0)
     if not count:
@@ -236,7 +241,7 @@ def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
     return count, _ROOMS.get(view.rooms.by_name, name, first_room_names)
 
 
-def owned_partitions(view: ClusterView, name: NodeId, now: int) -> list[list[int]]:
+def partitions_by_replica_rank(view: ClusterView, name: NodeId, now: int) -> list[list[int]]:
     """Return the partitions that a node owns, grouped by its position in their preference lists.
 
     A live node's own ring is used. Otherwise the majority's ring is used, because the peers might

@@ -12,8 +12,8 @@ from cluster.store.ring import partition_of
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import room_key
 from tui.status.health.rooms import is_instance_running, room_host_liveness
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import common_ring, serves
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.coverage import common_ring, is_serving
 from tui.view.model import ClusterView
 from tui.view.rooms import RoomMove, RoomView
 
@@ -99,7 +99,7 @@ def _add_instance_cells(
     room: RoomView,
     alive: dict[NodeId, bool],
     cells_by_node: dict[NodeId, list[RoomCell]],
-    arrivals: dict[str, RoomMove],
+    recent_moves: dict[str, RoomMove],
 ) -> None:
     running = (each for each in room.instances if is_instance_running(view, each, alive))
     served = [each.node for each in running if each.state == "serving"]
@@ -114,12 +114,14 @@ def _add_instance_cells(
             mark = "left"
         elif mark == "serving" and len(served) > 1:
             mark = "twin"
-        elif mark == "serving" and (move := arrivals.get(room.name)) and move.to == instance.node:
+        elif (
+            mark == "serving" and (move := recent_moves.get(room.name)) and move.to == instance.node
+        ):
             mark = "arrived"
         lane.append(RoomCell(room.ring_position, room.name, mark, instance.to))
 
 
-def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:
+def adjacent_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:
     """Return the name of the next or previous room for keyboard navigation.
 
     After a node's last room, the selection continues with the adjacent node. If no room is
@@ -128,7 +130,7 @@ def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step:
     """
     order: list[str] = []
     first = ""
-    for name, lane in room_cells_by_node(view, now, agreement(view, now)).items():
+    for name, lane in room_cells_by_node(view, now, member_agreement(view, now)).items():
         selectable = [cell.room for cell in lane if cell.mark not in ("left", "behind")]
         if name == node and selectable:
             first = selectable[0 if step > 0 else -1]
@@ -155,7 +157,7 @@ def locate_room(view: ClusterView, room: str, now: int) -> RoomPlacement | None:
     if ring is None:
         return None
     partition = partition_of(room_key(room), ring.partitions)
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     owners = [ring.members[index] for index in ring.owners[partition]]
-    available = [n for n in owners if n in view.nodes and serves(view.nodes[n], membership)]
+    available = [n for n in owners if n in view.nodes and is_serving(view.nodes[n], membership)]
     return RoomPlacement(partition, ring.partitions, (available or owners)[0])

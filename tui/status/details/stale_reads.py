@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tui.status.details.key_detail import locate_key
+from tui.status.details.key_detail import key_hash_partition_owners
 from tui.status.state.masters import architecture_of
 from tui.status.text.quorums import quorum_rule
 from tui.view.key_operation import (
@@ -25,7 +25,7 @@ from tui.view.key_operation import (
 from tui.view.model import ClusterView
 
 
-def annotate_operation(
+def annotate_stale_read(
     operation: KeyOperation, earlier: Sequence[KeyOperation], view: ClusterView
 ) -> KeyOperation:
     """Return a finished operation with its fallback nodes and, for a stale read, the write that it
@@ -42,8 +42,10 @@ def annotate_operation(
         return operation
     write_began, index = max((i - puts[i].overlapped, i) for i in writes)
     write = puts[index]
-    older = {v for i, other in history.items() if i < write_began for v in _known_values(other)}
-    newer = {v for i, put in puts.items() if i >= write_began for v in _known_values(put)}
+    older = {
+        v for i, other in history.items() if i < write_began for v in _values_read_or_written(other)
+    }
+    newer = {v for i, put in puts.items() if i >= write_began for v in _values_read_or_written(put)}
     if not {*operation.values} <= older - newer - {*operation.open_writes}:
         return operation
     cause = _find_stale_cause(operation, write, view)
@@ -52,7 +54,7 @@ def annotate_operation(
     return replace(operation, missed=MissedWrite(write.value, write.replicas, cause))
 
 
-def _known_values(operation: KeyOperation) -> tuple[str, ...]:
+def _values_read_or_written(operation: KeyOperation) -> tuple[str, ...]:
     """Return the values that an operation read or might have written, as a read displays them."""
     if operation.kind == "get" or operation.outcome == "failed":
         return operation.values
@@ -62,7 +64,7 @@ def _known_values(operation: KeyOperation) -> tuple[str, ...]:
 def _find_fallback_nodes(operation: KeyOperation, view: ClusterView) -> tuple[NodeId, ...]:
     """Return the nodes in an operation's quorum that don't own the key on its entry point's ring."""
     node = view.nodes.get(operation.node)
-    _, _, owners = locate_key(operation.key, node.ring if node else None)
+    _, _, owners = key_hash_partition_owners(operation.key, node.ring if node else None)
     return tuple(name for name in operation.replicas if owners and name not in owners)
 
 

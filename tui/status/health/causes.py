@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Final, Literal, get_args
 
 from cluster.values.findings import AlarmCode, Finding
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_sort_key
 
 Cause = Literal[
     "tcp-blocked", "too-many-files", "udp-blocked", "mtu-too-small",
@@ -33,31 +33,31 @@ def build_alarm(
     impact: str,
     cause: str,
     next_step: str,
-    short: str,
+    short_text: str,
     short_step: str,
-    link: str = "",
+    link_screen: str = "",
     clients_served: bool = False,
     must_start: Iterable[NodeId] = (),
 ) -> Finding:
-    """Create an alarm that describes a problem's impact, its cause and the next step. `short` is a
+    """Create an alarm that describes a problem's impact, its cause and the next step. `short_text` is a
     brief but complete sentence that names the cause.
     """
     return Finding(
         code,
         impact,
         cause,
-        in_order(nodes),
-        must_start=in_order(must_start),
+        sorted_nodes(nodes),
+        must_start=sorted_nodes(must_start),
         next_step=next_step,
-        short=short,
-        link=link,
+        short=short_text,
+        link=link_screen,
         clients_served=clients_served,
         short_step=short_step,
         subcode=subcode,
-        summary=f"{short}; {short_step}",
+        summary=f"{short_text}; {short_step}",
     )
 
 
-def in_order(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+def sorted_nodes(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
     """Return the distinct names in natural order."""
-    return tuple(sorted(set(names), key=natural_order))
+    return tuple(sorted(set(names), key=natural_sort_key))

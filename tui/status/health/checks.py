@@ -12,30 +12,30 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
 from cluster.values.findings import AlarmCode, Finding
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
-from tui.status.health.causes import in_order
-from tui.status.health.incidents import audit_preceded_recovery
+from tui.status.health.causes import sorted_nodes
+from tui.status.health.incidents import loss_check_preceded_recovery
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code
 from tui.status.health.secrets import find_secret_mismatch
-from tui.status.health.statements import present, restate
+from tui.status.health.statements import drop_none, reword_alarm
 from tui.status.health.voter_checks import check_voters, explain_missing_master
-from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.agreement import Agreement, is_live, member_agreement
 from tui.status.state.coverage import (
     common_ring,
-    gone,
+    failed_nodes,
+    is_serving,
     nodes_failing_operations,
     partitions_by_replica_count,
     refuses_writes,
-    serves,
     state_of,
 )
-from tui.status.state.legacy_findings import upgrade
+from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
 from tui.status.state.placement import stranded_partitions
-from tui.status.state.system import engine_info, is_launched, traits_of
+from tui.status.state.system import engine_info, is_locally_managed, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView, NodeView
@@ -66,7 +66,7 @@ def run_health_checks(
     if not membership.observers:
         return [*reported, *own, *([] if is_adapter_detached(view) else [_no_reports_alarm(view)])]
     own += check_network(view, membership)
-    own += present(
+    own += drop_none(
         check_key_availability(view, membership, now)
         or check_failing_operations(view, membership, now),
         _range_quorum_alarm(view, now),
@@ -74,13 +74,17 @@ def run_health_checks(
         _split_alarm(view, membership, now) or _unconnected_nodes_alarm(view, membership),
         *(
             _member_state_alarm(view, now, state, names)
-            for state, names in unhealthy_members(view, now).items()
+            for state, names in unhealthy_by_state(view, now).items()
         ),
         _failing_api_alarm(view, membership),
         _disagreement_alarm(view, membership),
     )
     only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
-    if only_risks and not requests_fail and all(upgrade(each).clients_served for each in reported):
+    if (
+        only_risks
+        and not requests_fail
+        and all(upgrade_legacy(each).clients_served for each in reported)
+    ):
         own = [replace(finding, clients_served=True) for finding in own]
     own += [*check_room_code(view, membership), *check_voters(view, membership, now)]
     return sorted([*reported, *own], key=lambda finding: _RANK.get(finding.code, len(_RANK)))
@@ -89,18 +93,20 @@ def run_health_checks(
 def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
     alarms: list[Finding] = []
     load = view.load
-    if load is not None and load.unreadable > 0 and not audit_preceded_recovery(view):
+    if load is not None and load.unreadable > 0 and not loss_check_preceded_recovery(view):
         impact = f"{load.unreadable:,} acknowledged writes are lost"
         writes = f"{load.unreadable:,} of {load.audited:,} sampled writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
         alarms.append(
-            restate(alarm, f"{writes} were acknowledged but cannot be read", f"{writes} are lost")
+            reword_alarm(
+                alarm, f"{writes} were acknowledged but cannot be read", f"{writes} are lost"
+            )
         )
-    if names := lost_disks(view, now):
+    if names := nodes_with_lost_data(view, now):
         impact, cause = "Keys might be lost", lost_data_text(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
         summary = f"{impact}: {lost_data_text(names)}"
-        alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
+        alarms.append(reword_alarm(alarm, summary, f"{impact}: {joined(names)} lost their data"))
     return alarms
 
 
@@ -114,7 +120,7 @@ def _range_quorum_alarm(view: ClusterView, now: int) -> Finding | None:
         return None
     missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
     impact = f"{percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
-    nodes = in_order(state.down)
+    nodes = sorted_nodes(state.down)
     return Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
@@ -141,13 +147,13 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     impact = member_state_text(state, names)
     if state == "refusing" and lacks_writable_disk_quorum(view, now, names):
         code = "writes-refused"
-        impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
-    hung = [state_of(view.nodes[name], agreement(view, now), now).hung for name in names]
+        impact = f"Writes fail: {failing_disks_text(names, len(names))} them"
+    hung = [state_of(view.nodes[name], member_agreement(view, now), now).hung for name in names]
     if any(hung):
         impact = member_state_text("paused or hung" if all(hung) else "dead or hung", names)
     step = first_step = ""
     is_explained = any(finding.alarm for finding in view.troubles)
-    if is_launched(view):
+    if is_locally_managed(view):
         verbs = {"paused": "resume", "gone": "start"}
         stopped = {verb: [n for n in names if view.nodes[n].process == process] for process, verb in verbs.items()}  # fmt: skip
         step = " and ".join(f"{verb} {joined(nodes)}" for verb, nodes in stopped.items() if nodes)
@@ -164,25 +170,27 @@ def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | No
     names = nodes_with_failing_api(view, membership)
     if not names:
         return None
-    impact, cause = _api_failure(view, names, len(names))
+    impact, cause = _api_impact_and_cause(view, names, len(names))
     alarm = Finding("member-away", impact, cause, tuple(names), subcode="http-fails")
-    return restate(alarm, failing_apis_text(view, names), _api_failure(view, names)[0])
+    return reword_alarm(
+        alarm, failing_apis_text(view, names), _api_impact_and_cause(view, names)[0]
+    )
 
 
 def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
     unlinked = any(finding.code == "links-missing" for finding in view.troubles)
-    if not membership.all and not membership.sides and not unlinked:
+    if not membership.all_agree and not membership.sides and not unlinked:
         dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
         subject = with_verb(dissenters, "disagrees", "disagree", len(dissenters))
         impact = f"{subject} with the majority about membership"
         return Finding("views-differ", impact, nodes=dissenters, subcode="members-differ")
-    ring_count = len(rings(view, membership))
-    if ring_count > 1 and not nodes_with_minority_table(view, membership):
+    ring_count = len(ring_digests(view, membership))
+    if ring_count > 1 and not nodes_with_minority_ring(view, membership):
         return Finding("views-differ", f"{ring_count} {RINGS}", subcode="rings-differ")
     return None
 
 
-def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
+def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     """Return the nodes that restarted with empty data directories. The result is empty unless so
     many nodes did so that keys might have been lost.
     """
@@ -191,12 +199,12 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     needed = max((node.write_quorum for node in live), default=0)
     if len(new) < needed or not any(node.unproven and node.name in new for node in live):
         return ()  # Every write still exists on at least one other disk.
-    return in_order(new)
+    return sorted_nodes(new)
 
 
-def lost_data_text(names: tuple[NodeId, ...], limit: int = 5) -> str:
+def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
-    return f"{joined(names, limit)} restarted together with empty data directories"
+    return f"{joined(names, max_names)} restarted together with empty data directories"
 
 
 def _split_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
@@ -231,15 +239,15 @@ def lacks_writable_disk_quorum(view: ClusterView, now: int, rejecting_nodes: lis
     return live - len(rejecting_nodes) < needed
 
 
-def disks_reject_phrase(names: list[NodeId], limit: int = 5) -> str:
+def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:
     """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
     of n1 and n2 reject".
 
-    If there are more than `limit` nodes, they are counted instead of listed.
+    If there are more than `max_names` nodes, they are counted instead of listed.
     """
     if len(names) == 1:
         return f"{names[0]}'s disk rejects"
-    return f"the disks of {joined(names, limit)} reject"
+    return f"the disks of {joined(names, max_names)} reject"
 
 
 def member_state_text(state: str, names: list[NodeId]) -> str:
@@ -252,9 +260,9 @@ def member_state_text(state: str, names: list[NodeId]) -> str:
     return f"{subject} {'is' if is_single else 'are'} {'down' if state == 'gone' else state}"
 
 
-def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+def unhealthy_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
     already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
     already_reported.update(nodes_with_failing_api(view, membership))
@@ -276,27 +284,29 @@ def nodes_with_failing_api(view: ClusterView, membership: Agreement) -> list[Nod
         name
         for name, node in view.nodes.items()
         if node.window_fails
-        and membership.state(name) is MemberState.ALIVE
+        and membership.majority_state(name) is MemberState.ALIVE
         and node.process not in ("gone", "paused")
     ]
 
 
-def failing_apis_text(view: ClusterView, names: list[NodeId], limit: int = 5) -> str:
+def failing_apis_text(view: ClusterView, names: list[NodeId], max_names: int = 5) -> str:
     """Describe nodes whose HTTP APIs fail, without a final period.
 
-    If there are more than `limit` nodes, they are counted instead of listed.
+    If there are more than `max_names` nodes, they are counted instead of listed.
     """
-    return ": ".join(_api_failure(view, names, limit))
+    return ": ".join(_api_impact_and_cause(view, names, max_names))
 
 
-def _api_failure(view: ClusterView, names: list[NodeId], limit: int = 5) -> tuple[str, str]:
+def _api_impact_and_cause(
+    view: ClusterView, names: list[NodeId], max_names: int = 5
+) -> tuple[str, str]:
     """Return the impact and the cause of failing HTTP APIs."""
     failures = {view.nodes[name].window_fails for name in names}
     if len(names) == 1:
         symptom = api_failure_text(failures.pop())
         return f"{names[0]} is not serving clients", f"its HTTP API {symptom}"
     symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
-    return f"{joined(names, limit)} are not serving clients", f"their HTTP APIs {symptom}"
+    return f"{joined(names, max_names)} are not serving clients", f"their HTTP APIs {symptom}"
 
 
 def api_failure_text(failure_code: str) -> str:
@@ -305,13 +315,13 @@ def api_failure_text(failure_code: str) -> str:
     return texts.get(failure_code, failure_code)
 
 
-def rings(view: ClusterView, membership: Agreement) -> set[str]:
+def ring_digests(view: ClusterView, membership: Agreement) -> set[str]:
     """Return the digests of the rings that the live nodes use."""
     tables = (view.nodes[name].ring for name in membership.observers)
     return {ring.digest for ring in tables if ring is not None}
 
 
-def nodes_with_minority_table(view: ClusterView, membership: Agreement) -> list[NodeId]:
+def nodes_with_minority_ring(view: ClusterView, membership: Agreement) -> list[NodeId]:
     """Return the nodes whose table of partition masters differs from that of the majority.
 
     A difference alone raises no alarm, because nodes update their tables one at a time whenever a
@@ -346,12 +356,12 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
         below_quorum = sum(counts[: max(reads, writes, 1)])
         if not below_quorum:
             return None
-        share = _format_key_share(below_quorum, ring.partitions)
+        share = _format_percent_of_keys(below_quorum, ring.partitions)
         verb = "has" if below_quorum == ring.partitions else "have"
         has_one_replica = architecture_of(view) in ("single", "primary")
         lack = "no reachable replica" if has_one_replica else "too few replicas for a quorum"
         return Finding("too-few-owners", f"{share} {verb} {lack}", subcode="below-quorum")
-    up = {name for name, node in nodes.items() if serves(node, membership)}
+    up = {name for name, node in nodes.items() if is_serving(node, membership)}
     largest_group = max((len(up & {*side}) for side in membership.network_groups), default=len(up))
     if largest_group < max(reads, writes):
         both = largest_group < min(reads, writes)
@@ -363,8 +373,8 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     copying = not membership.network_groups and any(nodes[name].filling_partitions for name in up)
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
-        return _stranded_alarm(view, membership)
-    text = f"{_format_key_share(unreadable, ring.partitions)} cannot be read"
+        return _stranded_partitions_alarm(view, membership)
+    text = f"{_format_percent_of_keys(unreadable, ring.partitions)} cannot be read"
     if unreadable == ring.partitions:
         text = "No key can be read"
     if unreadable == counts[0]:
@@ -376,10 +386,10 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     return Finding("too-few-owners", text, cause, subcode=subcode)
 
 
-def _stranded_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+def _stranded_partitions_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
     if not (stranded := stranded_partitions(view, membership)):
         return None
-    names = sorted(stranded, key=natural_order)
+    names = sorted(stranded, key=natural_sort_key)
     count = counted(len({p for each in stranded.values() for p in each}), "partition")
     impact = f"Earlier writes to {count} cannot be read"
     cause = f"only {with_verb(names, 'has', 'have')} them"
@@ -403,13 +413,16 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
     if (
         not nodes
         or membership.network_groups
-        or gone(view, membership)
+        or failed_nodes(view, membership)
         or any(
             max(i.ended, i.stage("back").began) > now - RECENT_FAILURE_US for i in view.incidents
         )
         or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
         or find_secret_mismatch(view, membership, now) is not None
-        or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
+        or (
+            architecture_of(view) != "masterless"
+            and not _requests_fail_with_master(view, nodes, now)
+        )
         or (refusing and lacks_writable_disk_quorum(view, now, refusing))
         or check_key_availability(view, membership, now) is not None
     ):
@@ -424,7 +437,7 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
     return Finding("queries-refused", text, nodes=names, subcode="operations-fail")
 
 
-def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
+def _requests_fail_with_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
     """Return whether one of `nodes` fails every request even though the cluster has an elected
     master.
 
@@ -447,7 +460,7 @@ alarm is raised.
 
 
 def _count_unreadable_partitions(
-    view: ClusterView, ring: RingTable, up: set[NodeId], reads: int, now: int
+    view: ClusterView, ring: RingTable, up: set[NodeId], read_quorum: int, now: int
 ) -> int:
     """Return the number of unreadable partitions, by the rules of `cluster.store.reads`.
 
@@ -464,14 +477,16 @@ def _count_unreadable_partitions(
     for partition, owners in enumerate(ring.owners):
         owners_up = [ring.members[owner] for owner in owners if ring.members[owner] in up]
         complete = [name for name in owners_up if partition not in copying[name]]
-        responses = len(complete) + min(len(up) - len(owners_up), max(0, reads - len(owners_up)))
+        responses = len(complete) + min(
+            len(up) - len(owners_up), max(0, read_quorum - len(owners_up))
+        )
         unreadable += not complete or (
-            responses < reads and not overdue.isdisjoint({*owners_up} - {*complete})
+            responses < read_quorum and not overdue.isdisjoint({*owners_up} - {*complete})
         )
     return unreadable
 
 
-def _format_key_share(partitions: int, total: int) -> str:
+def _format_percent_of_keys(partitions: int, total: int) -> str:
     if partitions == total:
         return "Every key"
     return f"About {max(1, round(100 * partitions / total))} % of keys"

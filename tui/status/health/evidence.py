@@ -13,13 +13,13 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
-from tui.status.health.statements import statement
+from tui.status.health.statements import info_finding
 from tui.status.state.agreement import Agreement, is_node_monitored
 from tui.status.state.masters import architecture_of
-from tui.status.state.observed import count_of, percent
-from tui.status.state.requirements import Shortfall, margin
+from tui.status.state.observed import format_count, percent
+from tui.status.state.requirements import Shortfall, fault_tolerance
 from tui.status.state.system import engine_info, traits_of
-from tui.status.text.finding_text import mid_sentence
+from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -27,23 +27,23 @@ NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
 
 
-def unread_members(
+def members_without_reports(
     view: ClusterView, membership: Agreement, evidence: Evidence, alarms: Sequence[Finding]
 ) -> list[NodeId]:
     """Return the members that sent no report, although nothing shows that they have failed."""
     known = {*membership.observers, *evidence.probed}.union(*(alarm.nodes for alarm in alarms))
-    alive = (name for name in view.nodes if membership.state(name) is MemberState.ALIVE)
+    alive = (name for name in view.nodes if membership.majority_state(name) is MemberState.ALIVE)
     listed = (name for name in evidence.members if name not in view.nodes)
     return [n for n in (*alive, *listed) if n not in known and is_node_monitored(view, n)]
 
 
 def unverified_checks(
-    view: ClusterView, evidence: Evidence, unread: Sequence[NodeId]
+    view: ClusterView, evidence: Evidence, unpolled: Sequence[NodeId]
 ) -> tuple[SkippedCheck, ...]:
     """Return everything that a healthy verdict needs, but that wasn't verified."""
     checks = list(view.observed.skipped_checks)
     explained = {name for check in checks for name in check.nodes}
-    if names := tuple(name for name in unread if name not in explained):
+    if names := tuple(name for name in unpolled if name not in explained):
         errors = {view.nodes[n].poll_error if n in view.nodes else "" for n in names}
         reason = "no report was received"
         is_new = not any(view.nodes[n].reported_at for n in names if n in view.nodes)
@@ -53,9 +53,9 @@ def unverified_checks(
             )
         checks.append(SkippedCheck("health", (len(errors) == 1 and errors.pop()) or reason, names))
     checks += [
-        SkippedCheck("the whole cluster", mid_sentence(notice.impact, view.nodes))
+        SkippedCheck("the whole cluster", uncapitalize(notice.impact, view.nodes))
         for notice in view.troubles
-        if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unread})
+        if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unpolled})
         and not explained.intersection(notice.nodes)
         and not (notice.subcode == "large-cluster" and evidence.probed)
     ]  # fmt: skip
@@ -72,35 +72,37 @@ def shortfall_text(shortfall: Shortfall) -> str:
     requirement, ranges, fraction = shortfall
     if requirement.ring is None or ranges is None or fraction is None:
         return requirement.subject
-    extent = count_of(ranges, requirement.ring.terms.range)
+    extent = format_count(ranges, requirement.ring.terms.range)
     return f"{requirement.subject} ({extent}, {percent(fraction)} of the ring)"
 
 
 def unmet_requirement_alarm(evidence: Evidence) -> Finding | None:
     """Return an alarm if a requirement isn't met. It backs up an adapter's own checks."""
-    unmet = margin(evidence).unmet
+    unmet = fault_tolerance(evidence).unmet
     if not unmet:
         return None
-    subjects = first_and_more([shortfall_text(each) for each in unmet], "requirement")
+    subjects = format_first_and_count([shortfall_text(each) for each in unmet], "requirement")
     impact = f"Too few nodes are usable for {subjects}"
     return Finding("too-few-owners", impact, subcode="requirement-unmet")
 
 
-def first_and_more(subjects: Sequence[str], noun: str = "operation") -> str:
+def format_first_and_count(items: Sequence[str], noun: str = "operation") -> str:
     """Return the first subject, followed by the number of the others, which `noun` names."""
-    first, *others = subjects
+    first, *others = items
     return f"{first} and {counted(len(others), f'other {noun}')}" if others else first
 
 
-def describe_service(view: ClusterView, membership: Agreement, evidence: Evidence) -> Finding:
+def describe_healthy_service(
+    view: ClusterView, membership: Agreement, evidence: Evidence
+) -> Finding:
     """Return the statement that a verified cluster serves its clients, and which nodes can fail."""
     running = {*evidence.members}.intersection(membership.observers)
     count = len(running) if view.sample is None else view.sample.nodes
     if not evidence.service:
         text = f"{count:,} nodes are running and connected" if count > 1 else "1 node is running"
-        return statement("nodes-serve", text, subcode="no-service")
+        return info_finding("nodes-serve", text, subcode="no-service")
     serve = f"{counted(count, 'node serves', 'nodes serve')} {evidence.service}"
-    _, points, _, operations = margin(evidence)
+    _, points, _, operations = fault_tolerance(evidence)
     short = ""
     if count == 1:
         rest, subcode = "but no other node can take over", "single-points"
@@ -113,22 +115,24 @@ def describe_service(view: ClusterView, membership: Agreement, evidence: Evidenc
         if architecture_of(view) == "single":
             short = f"{points[0]} serves all requests, and is a single point of failure"
     elif operations:
-        rest, subcode = f"during {first_and_more(operations)}", "operations"
+        rest, subcode = f"during {format_first_and_count(operations)}", "operations"
         short = serve
     else:
         rest, subcode = "and any one can fail", "tolerant"
         if engine_info(view) is None and architecture_of(view) == "masterless":
             short = f"{count:,} equal nodes are serving, {rest}"
-    return statement("nodes-serve", f"{serve}, {rest}", short, subcode=subcode, nodes=points)
+    return info_finding("nodes-serve", f"{serve}, {rest}", short, subcode=subcode, nodes=points)
 
 
-def describe_single_points(evidence: Evidence) -> Finding | None:
+def describe_single_points_of_failure(evidence: Evidence) -> Finding | None:
     """Return a statement about what one failure would break, or None if any node can fail."""
-    _, points, fragile, _ = margin(evidence)
+    _, points, fragile, _ = fault_tolerance(evidence)
     if not points:
         return None
     who = " or ".join(points) if len(points) <= NAMES_MAX else f"any of {joined(points)}"
     who = "any node" if 1 < len(points) == len(evidence.members) else who
     example = "part of the service, such as " if len(fragile) > 1 else ""
     text = f"The failure of {who} would break {example}{fragile[0]}"
-    return statement("no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points)
+    return info_finding(
+        "no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points
+    )

@@ -18,39 +18,43 @@ from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.causes import CAUSES
-from tui.status.health.checks import MEMBER_STATES, nodes_with_minority_table, run_health_checks
+from tui.status.health.checks import MEMBER_STATES, nodes_with_minority_ring, run_health_checks
 from tui.status.health.evidence import (
-    describe_service,
-    describe_single_points,
+    describe_healthy_service,
+    describe_single_points_of_failure,
+    members_without_reports,
     unmet_requirement_alarm,
-    unread_members,
     unverified_checks,
 )
-from tui.status.health.incidents import accusations, audit_preceded_recovery
-from tui.status.health.refusals import add_refusals, success_rate_if_low
+from tui.status.health.incidents import loss_check_preceded_recovery, suspicions_text
+from tui.status.health.refusals import add_rejected_request_findings, success_rate_if_low
 from tui.status.health.rooms import add_room_findings
 from tui.status.health.situation import (
     VerdictContext,
-    describe_absent,
+    describe_absent_nodes,
     describe_cluster_health,
     describe_startup,
-    lacking_replicas,
+    replica_shortfall,
 )
 from tui.status.health.statements import (
     REPLICA_CODES,
+    drop_none,
     finding_key,
-    is_plain_agreement,
-    present,
-    statement,
+    info_finding,
+    only_says_nodes_agree,
 )
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import gone, partitions_by_replica_count
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.coverage import failed_nodes, partitions_by_replica_count
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
-from tui.status.state.requirements import evidence_of, margin
+from tui.status.state.requirements import fault_tolerance, health_evidence
 from tui.status.state.system import engine_info
-from tui.status.text.event_log import clock_text
-from tui.status.text.external_systems import JOIN_DATA, diverged_data, reconnect_steps
+from tui.status.text.event_log import clock_skew_text
+from tui.status.text.external_systems import (
+    JOIN_DATA,
+    diverged_data_findings,
+    reconnect_conditions_and_actions,
+)
 from tui.view.format import Tone, capitalized, counted, duration, joined
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -98,27 +102,27 @@ class Assessment(Struct, frozen=True):
         """The findings that need an operator's action, the worst first."""
         return tuple(finding for finding in self.findings if finding.alarm)
 
-    def alarm(self, subcode: str) -> Finding | None:
+    def find_alarm(self, subcode: str) -> Finding | None:
         """Return the worst alarm with this subcode, or None if there is none."""
         return next((finding for finding in self.alarms if finding.subcode == subcode), None)
 
 
-class _Draft(NamedTuple):
+class _LineDraft(NamedTuple):
     tone: Tone
     line: list[Finding]
     lead: int
 
-    def with_leading_alarm(self, alarm: Finding, lead: int) -> _Draft:
+    def with_leading_alarm(self, alarm: Finding, leading_count: int) -> _LineDraft:
         """Return a copy of the draft status line with a more severe alarm at the start. The count
         of available replicas is removed.
         """
-        return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
+        return _LineDraft("bad", [alarm, *_drop_replica_findings(self.line)], leading_count)
 
 
 _ASSESSMENTS: Final = IdentityCache[Assessment](8)
 
 
-def findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
+def health_findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
     """Return all findings about the cluster at time `now`, most important first."""
     return assess_health(view, now).findings
 
@@ -131,25 +135,25 @@ def assess_health(view: ClusterView, now: int) -> Assessment:
 
 
 def _compute_assessment(view: ClusterView, now: int) -> Assessment:
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     alarms = run_health_checks(
         view, membership, now, requests_fail=success_rate_if_low(view, now) is not None
     )
-    evidence = evidence_of(view, now)
-    unread = unread_members(view, membership, evidence, alarms)
+    evidence = health_evidence(view, now)
+    unread = members_without_reports(view, membership, evidence, alarms)
     if not alarms and not unread and engine_info(view) is not None:
-        alarms = present(unmet_requirement_alarm(evidence))
+        alarms = drop_none(unmet_requirement_alarm(evidence))
     counts = partitions_by_replica_count(view.nodes, membership, now)
-    context = VerdictContext(view, now, membership, counts, gone(view, membership), alarms)
-    situation = _add_reported(context, *describe_cluster_health(context))
+    context = VerdictContext(view, now, membership, counts, failed_nodes(view, membership), alarms)
+    situation = _add_adapter_findings(context, *describe_cluster_health(context))
     draft = _add_availability_findings(context, situation) if membership.observers else situation
     tone, line, lead = _add_data_loss_warnings(context, _add_root_cause_alarms(context, draft))
     if view.lost and now - view.lost_at < LOST_US:
         events = counted(view.lost, "event")
-        line = [*line, statement("facts-missed", f"The dashboard missed {events}")]
+        line = [*line, info_finding("facts-missed", f"The dashboard missed {events}")]
     unverified = unverified_checks(view, evidence, unread) if membership.observers else ()
     skipped = [
-        statement(
+        info_finding(
             "check-skipped", skipped_text(check), skipped_text(check, brief=True), nodes=check.nodes
         )
         for check in (view.observed.skipped_checks if alarms else unverified)
@@ -158,15 +162,15 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     described, displaced = line, list[Finding]()
     if skipped and not alarms:
         # If an adapter skipped a check, the count of replicas would be a guess.
-        known = _without_replicas(line) if view.observed.skipped_checks else line
+        known = _drop_replica_findings(line) if view.observed.skipped_checks else line
         line = displaced = [*skipped, *known]
     elif skipped:
         line = [*line, *skipped]
-    elif not alarms and not context.gone and _is_serving(tone, line, evidence):
-        line = displaced = present(
-            describe_service(view, membership, evidence),
-            *_without_agreement(line),
-            describe_single_points(evidence),
+    elif not alarms and not context.gone and _is_stable_and_serving(tone, line, evidence):
+        line = displaced = drop_none(
+            describe_healthy_service(view, membership, evidence),
+            *_drop_agreement_findings(line),
+            describe_single_points_of_failure(evidence),
         )
     if tone == "good" and (context.gone or alarms or skipped):
         tone = "warn"
@@ -174,7 +178,7 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     context = context._replace(alarms=[restated.get(finding_key(each), each) for each in alarms])
     extra = [each for each in displaced if each.code != "client-rates"]
     extra += [*_summary_only_findings(context), *skipped]
-    agreed = filter(is_plain_agreement, described)
+    agreed = filter(only_says_nodes_agree, described)
     notices = (each for each in (*line, *agreed, *extra, *view.troubles) if not each.alarm)
     return Assessment(
         findings=(*context.alarms, *dict.fromkeys(notices)),
@@ -190,23 +194,25 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     )
 
 
-def _is_serving(tone: Tone, line: list[Finding], evidence: Evidence) -> bool:
+def _is_stable_and_serving(severity: Tone, messages: list[Finding], evidence: Evidence) -> bool:
     """Return whether a cluster without alarms is stable and meets all of its requirements."""
-    is_stable = tone == "good" or (tone == "warn" and line[0].code == "nodes-agree")
-    return is_stable and bool(evidence.members) and not margin(evidence).unmet
+    is_stable = severity == "good" or (severity == "warn" and messages[0].code == "nodes-agree")
+    return is_stable and bool(evidence.members) and not fault_tolerance(evidence).unmet
 
 
-def _without_agreement(line: list[Finding]) -> list[Finding]:
+def _drop_agreement_findings(messages: list[Finding]) -> list[Finding]:
     """Remove the remark that the nodes agree on membership, which a serving cluster implies."""
-    news = (finding for finding in line if not is_plain_agreement(finding))
+    news = (finding for finding in messages if not only_says_nodes_agree(finding))
     return [replace(each, cause="") if each.code == "nodes-agree" else each for each in news]
 
 
-def _without_replicas(line: list[Finding]) -> list[Finding]:
-    return [finding for finding in line if finding.code not in REPLICA_CODES]
+def _drop_replica_findings(messages: list[Finding]) -> list[Finding]:
+    return [finding for finding in messages if finding.code not in REPLICA_CODES]
 
 
-def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
+def _add_adapter_findings(
+    context: VerdictContext, tone: Tone, messages: list[Finding]
+) -> _LineDraft:
     """Add an external system's findings to the status line: alarms at the start, and notices after
     the main message.
     """
@@ -219,34 +225,34 @@ def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _
     ]
     # A message about a recent start must not displace the notice that the data might be lost.
     first = [t for t in notices if t.code == "began-empty" and tone == "good"]
-    line = [*first, *line[:1], *(t for t in notices if t not in first), *line[1:]]
+    messages = [*first, *messages[:1], *(t for t in notices if t not in first), *messages[1:]]
     alarms = [finding for finding in reported if finding.alarm]
     if not alarms:
-        return _Draft(tone, line, int(architecture_of(context.view) != "masterless"))
-    if lacking_replicas(context) is None:
-        line = _without_replicas(line)
+        return _LineDraft(tone, messages, int(architecture_of(context.view) != "masterless"))
+    if replica_shortfall(context) is None:
+        messages = _drop_replica_findings(messages)
     is_unknown = all(finding.code == "nobody-reports" for finding in alarms)
     # During a split, different views are only a symptom, and follow the statement about the split.
     later = [f for f in alarms if f.code == "views-differ" and context.membership.sides]
     alarms = [finding for finding in alarms if finding not in later]
-    line = [*alarms, *line[:1], *later, *line[1:]]
-    return _Draft("warn" if is_unknown else "bad", line, max(1, len(alarms)))
+    messages = [*alarms, *messages[:1], *later, *messages[1:]]
+    return _LineDraft("warn" if is_unknown else "bad", messages, max(1, len(alarms)))
 
 
-def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_availability_findings(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = context.view, context.now
     own = [finding for finding in context.alarms if finding not in view.troubles]
     tone, before = add_room_findings(view, now, draft.tone, draft.line)
-    tone, line = add_refusals(view, now, tone, before, own)
-    draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
+    tone, line = add_rejected_request_findings(view, now, tone, before, own)
+    draft = _LineDraft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
     refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
     if refused is None:
         return draft
     if engine_info(view) is not None:
         is_explained = refused.subcode not in ("below-quorum", "requirement-unmet")
     else:
-        is_starting = describe_startup(context) and not describe_absent(context)
+        is_starting = describe_startup(context) and not describe_absent_nodes(context)
         is_explained = (
             context.membership.network_groups or len(own) < len(context.alarms) or is_starting
         )
@@ -255,7 +261,7 @@ def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft
     return draft.with_leading_alarm(refused, draft.lead + 1)
 
 
-def _add_root_cause_alarms(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_root_cause_alarms(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
     """Add the alarms that identify a root cause to the draft status line.
 
     An alarm that doesn't affect clients yet is placed after any more severe problem.
@@ -272,30 +278,30 @@ def _add_root_cause_alarms(context: VerdictContext, draft: _Draft) -> _Draft:
         line = [finding for finding in line if finding.subcode != "not-elected-yet"]
     if not all(finding.clients_served for finding in causes):
         causes.sort(key=lambda finding: finding.clients_served)
-        return _Draft("bad", [*causes, *_without_replicas(line)], draft.lead + 1)
+        return _LineDraft("bad", [*causes, *_drop_replica_findings(line)], draft.lead + 1)
     if draft.tone in ("plain", "good"):
-        return _Draft("warn", [*causes, *line], draft.lead + 1)
+        return _LineDraft("warn", [*causes, *line], draft.lead + 1)
     return draft._replace(line=[*line[:1], *causes, *line[1:]])
 
 
-def _add_data_loss_warnings(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_data_loss_warnings(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
     """Put warnings about data loss at the start of the status line. They cover acknowledged writes
     that are lost or might be lost.
     """
     view, load, lead = context.view, context.view.load, max(draft.lead, 1)
-    if lost := context.alarm("audit-failed"):
-        draft = _Draft("bad", [lost, *draft.line], lead)
-    elif load is not None and load.unreadable > 0 and audit_preceded_recovery(view):
+    if lost := context.find_alarm("audit-failed"):
+        draft = _LineDraft("bad", [lost, *draft.line], lead)
+    elif load is not None and load.unreadable > 0 and loss_check_preceded_recovery(view):
         share = f"{load.unreadable:,} of {load.audited:,}"
         age = duration(context.now - view.audited_at)
-        early = statement(
+        early = info_finding(
             "audit-early",
             f"{share} sampled writes were unreadable {age} ago",
             f"{share} writes were unreadable {age} ago",
             detail="before hinted handoff finished",
         )
-        draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
-    if disks := context.alarm("new-disks"):
+        draft = _LineDraft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
+    if disks := context.find_alarm("new-disks"):
         draft = draft.with_leading_alarm(disks, lead)
     return draft
 
@@ -312,40 +318,44 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     extra += [
         finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
     ]
-    if membership.all:
-        extra += present(_other_tables(view, membership), context.alarm("rings-differ"))
-    extra += _remedy_findings(view, membership)
+    if membership.all_agree:
+        extra += drop_none(
+            _slot_table_mismatch(view, membership), context.find_alarm("rings-differ")
+        )
+    extra += _split_repair_advice(view, membership)
     extra += _draining_node_notices(view, membership)
     extra += _clock_skew_warnings(view, membership)
-    if membership.all:
+    if membership.all_agree:
         extra += [finding for finding in own if finding.code == "too-few-owners"]
     unhealthy = [finding for finding in own if finding.subcode in MEMBER_STATES]
     extra += sorted(unhealthy, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
     accused = [name for name, accusers in membership.suspicions.items() if accusers]
-    extra += present(context.alarm("http-fails"))
+    extra += drop_none(context.find_alarm("http-fails"))
     # The statement about a split already names its sides.
     if accused and not membership.network_groups:
-        extra.append(statement("accusations", accusations(view, membership), nodes=accused))
+        extra.append(info_finding("accusations", suspicions_text(view, membership), nodes=accused))
     return extra
 
 
-def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
-    outdated = nodes_with_minority_table(view, membership)
+def _slot_table_mismatch(view: ClusterView, membership: Agreement) -> Finding | None:
+    outdated = nodes_with_minority_ring(view, membership)
     if not outdated or view.troubles:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
-    return statement("tables-differ", text, nodes=outdated)
+    return info_finding("tables-differ", text, nodes=outdated)
 
 
-def _remedy_findings(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _split_repair_advice(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
     steps = [
-        statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
-        for condition, action in (reconnect_steps(view) if membership.sides else ())
+        info_finding("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
+        for condition, action in (
+            reconnect_conditions_and_actions(view) if membership.sides else ()
+        )
     ]
-    for finding in diverged_data(view):
+    for finding in diverged_data_findings(view):
         text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
-        steps.append(statement("remedy", text, subcode="join-data", nodes=finding.nodes))
+        steps.append(info_finding("remedy", text, subcode="join-data", nodes=finding.nodes))
     return steps
 
 
@@ -354,13 +364,13 @@ def _draining_node_notices(view: ClusterView, membership: Agreement) -> list[Fin
     statements: list[Finding] = []
     for name in membership.observers:
         drain = view.nodes[name].drain
-        if drain is None or drain.done or membership.state(name) is not MemberState.ALIVE:
+        if drain is None or drain.done or membership.majority_state(name) is not MemberState.ALIVE:
             continue
         text = f"{name} {'is leaving' if drain.leaving else 'is being drained'}"
         subcode = "leaving" if drain.leaving else "staying"
         detail = drain.waiting_on and f"and is waiting for {drain.waiting_on}"
         statements.append(
-            statement("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
+            info_finding("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
         )
     return statements
 
@@ -373,10 +383,10 @@ def _clock_skew_warnings(view: ClusterView, membership: Agreement) -> list[Findi
     median = sorted(ahead)[len(ahead) // 2] if ahead else 0
     warnings: list[Finding] = []
     if median:
-        text = clock_text("This computer's", -median).text
-        warnings.append(statement("clock-skew", text, subcode="local"))
+        text = clock_skew_text("This computer's", -median).text
+        warnings.append(info_finding("clock-skew", text, subcode="local"))
     for name, offset in zip(membership.observers, ahead, strict=True):
         if significant_offset_us(offset, median):
-            text = clock_text(f"{name}'s", offset - median).text
-            warnings.append(statement("clock-skew", text, subcode="node", nodes=[name]))
+            text = clock_skew_text(f"{name}'s", offset - median).text
+            warnings.append(info_finding("clock-skew", text, subcode="node", nodes=[name]))
     return warnings

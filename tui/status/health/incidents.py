@@ -21,27 +21,27 @@ from cluster.analysis.incidents.wait_text import format_transfer_count
 from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from tui.status.health.statements import hints_waiting, present, statement
+from tui.status.health.statements import drop_none, info_finding, pending_hints_finding
 from tui.status.state.agreement import Agreement, NodeGroups, is_live
 from tui.status.state.masters import architecture_of
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import (
     FIRST_POLLS_US,
+    dead_node_label,
     engine_info,
     first_poll_at,
     has_suspect_state,
     never_responded,
-    word_for_dead,
 )
-from tui.status.text.external_systems import role
+from tui.status.text.external_systems import replication_role_suffix
 from tui.status.text.incident_summary import (
     hint_outcome_texts,
-    outage_and_recovery,
+    outage_and_recovery_us,
     time_to_declare_dead_us,
 )
-from tui.view.format import Tone, capitalized, counted, duration, joined, listed, with_verb
+from tui.view.format import Tone, capitalized, counted, duration, join_spaced, joined, with_verb
 from tui.view.model import ClusterView, NodeView
-from tui.view.series import mean, operations_per_second, recent_samples, slowest_now_us
+from tui.view.series import cluster_worst_p99_us, mean, operations_per_second, recent_samples
 
 NOT_NOTICED: Final = "no peer suspects it yet"
 _DISAGREEMENTS: Final = ("views-differ", "owners-disagree", "data-diverges", "links-missing")
@@ -58,7 +58,7 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
     if any(node.ring is not None and node.ring.slots for node in nodes):
         names = [node.name for node in nodes]
         text = f"{with_verb(names, 'is', 'are')} still syncing"
-        return statement("partitions-copying", text, subcode="running", nodes=names)
+        return info_finding("partitions-copying", text, subcode="running", nodes=names)
     cancelled = {
         node.name: sum(row.state == "cancelled" for row in node.transfers.values())
         for node in nodes
@@ -77,12 +77,12 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
         texts.append(f"{count_text} to {joined(receivers)} {verb} cancelled (see `resume`)")
         shorts.append(f"{count_text} {verb} cancelled")
     subcode = "cancelled" if any(cancelled.values()) else "running"
-    return statement(
+    return info_finding(
         "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=remaining
     )
 
 
-def audit_preceded_recovery(view: ClusterView) -> bool:
+def loss_check_preceded_recovery(view: ClusterView) -> bool:
     """Return whether the last check for lost writes ran before the cluster had recovered from a
     failure.
 
@@ -110,13 +110,13 @@ def describe_incident(
     incident = reopen_if_diverged(view, incident)
     if incident.sides and not incident.ended:
         tone: Tone = "warn" if incident.stage("back").began else "bad"
-        return tone, _describe_open_split(now, incident)
+        return tone, _describe_ongoing_split(now, incident)
     if has_failed_again(view, incident, gone):
         return "bad", _describe_repeated_failure(view, now, membership, incident)
     if incident.ended:
         return "good", _describe_finished_incident(view, now, incident, gone)
     if incident.stage("back").began:
-        return "warn", _describe_return(view, incident, membership)
+        return "warn", _describe_rejoin(view, incident, membership)
     if incident.stage("rebuilt").began:
         return "warn", _describe_replica_rebuild(view, now, incident, gone)
     if incident.stage("dead").began:
@@ -124,25 +124,25 @@ def describe_incident(
     return "warn", _describe_suspicion(view, now, incident, membership)
 
 
-def _describe_open_split(now: int, incident: Incident) -> list[Finding]:
+def _describe_ongoing_split(now: int, incident: Incident) -> list[Finding]:
     """Describe a split that no node has detected yet, or the merge of its sides."""
     if not incident.stage("back").began:
         short = split_sides_text(incident.sides)
         text = f"{short} ({duration(now - incident.began)})"
         return [
-            statement("several-failed", text, short, subcode="cut-off", nodes=incident.subjects)
+            info_finding("several-failed", text, short, subcode="cut-off", nodes=incident.subjects)
         ]
     text = "The split is healed, and the sides are merging"
-    return [statement("node-returning", text, subcode="merging")]
+    return [info_finding("node-returning", text, subcode="merging")]
 
 
-def has_failed_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
+def has_failed_again(view: ClusterView, incident: Incident, down_nodes: tuple[NodeId, ...]) -> bool:
     """Return whether a node has failed again after it started to recover from this incident.
 
     Being marked as dead is not sufficient, because all peers can still consider a rejoining node
     dead.
     """
-    if incident.sides or incident.subject not in gone or not incident.stage("back").began:
+    if incident.sides or incident.subject not in down_nodes or not incident.stage("back").began:
         return False
     node = view.nodes.get(incident.subject)
     return incident.returned or (node is not None and node.process == "gone")
@@ -152,21 +152,23 @@ def _describe_repeated_failure(
     view: ClusterView, now: int, membership: Agreement, incident: Incident
 ) -> list[Finding]:
     name, node = incident.subject, view.nodes.get(incident.subject)
-    first = statement("node-gone-again", f"{name} is down again", nodes=[name])
-    peers = _peers(view, membership, name)
+    first = info_finding("node-gone-again", f"{name} is down again", nodes=[name])
+    peers = _peers_that_know(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     if marked_dead:
-        text = f"{len(marked_dead)} of {_count_peers(view, peers)} marked it dead"
-        return [first, _detection("marked-dead", text)]
+        text = f"{len(marked_dead)} of {_peer_count_text(view, peers)} marked it dead"
+        return [first, _detection_finding("marked-dead", text)]
     if node is not None and node.process == "gone":
         text = f"Its process exited {duration(now - node.process_since)} ago"
-        return [first, _detection("process-exited", text)]
+        return [first, _detection_finding("process-exited", text)]
     return [first]
 
 
-def _detection(subcode: str, text: str, short: str = "", nodes: Sequence[NodeId] = ()) -> Finding:
+def _detection_finding(
+    subcode: str, text: str, short_text: str = "", nodes: Sequence[NodeId] = ()
+) -> Finding:
     """Return a status message about whether peers have detected a node's failure or return."""
-    return statement("failure-detection", text, short, subcode=subcode, nodes=nodes)
+    return info_finding("failure-detection", text, short_text, subcode=subcode, nodes=nodes)
 
 
 def refuses_connections(view: ClusterView, name: NodeId) -> bool:
@@ -201,14 +203,14 @@ def describe_node_failure(view: ClusterView, now: int, incident: Incident) -> Fi
         text = f"{name} {short}" if seen_now else f"{name} {short} ({age})"
     elif node is not None and node.process == "gone":
         subcode, text, short = "process-exited", f"{name} exited {age} ago", "has exited"
-    elif seen_now or found_silent(view, incident):
+    elif seen_now or down_since_first_poll(view, incident):
         subcode, text, short = "found-silent", f"{name} is silent", "is silent"
     else:
         subcode, text, short = "silent", f"{name} has been silent for {age}", "is silent"
-    return statement("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
+    return info_finding("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
 
 
-def found_silent(view: ClusterView, incident: Incident) -> bool:
+def down_since_first_poll(view: ClusterView, incident: Incident) -> bool:
     """Return whether the node was already unresponsive at the first poll, so that the time of its
     failure is unknown.
     """
@@ -225,7 +227,7 @@ def found_silent(view: ClusterView, incident: Incident) -> bool:
     )
 
 
-def accusations(view: ClusterView, membership: Agreement) -> str:
+def suspicions_text(view: ClusterView, membership: Agreement) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
     for name, accusers in membership.suspicions.items():
@@ -243,7 +245,7 @@ def accusations(view: ClusterView, membership: Agreement) -> str:
 
 def split_sides_text(groups: Sequence[Sequence[NodeId]]) -> str:
     """Describe the sides of a split, the smallest first: "n1 n2 cannot reach n3 n4 n5"."""
-    sides = [listed(list(group), 8) for group in sorted(groups, key=len)]
+    sides = [join_spaced(list(group), 8) for group in sorted(groups, key=len)]
     if len(sides) == 2:
         return f"{sides[0]} cannot reach {sides[1]}"
     return f"The sides {' | '.join(sides)} cannot reach each other"
@@ -253,20 +255,20 @@ _SHORT_SPLIT_MAX: Final = 60
 """Columns that an 80-column dashboard has for the verdict during a split."""
 
 
-def one_way_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
+def one_way_cuts_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
     """Describe the (sender, receiver) links that are cut in one direction."""
     senders, receivers = (list(dict.fromkeys(ends)) for ends in zip(*cuts, strict=True))
     if len(senders) * len(receivers) > len(cuts):
         return f"{len(cuts)} links are cut one way"
-    return f"{listed(senders, 3)} cannot send to {listed(receivers, 3)}"
+    return f"{join_spaced(senders, 3)} cannot send to {join_spaced(receivers, 3)}"
 
 
 def describe_one_way_cuts(view: ClusterView) -> Finding | None:
     if not (cuts := one_way_cuts(view)):
         return None
-    text, detail = one_way_text(cuts), "but the other direction works"
+    text, detail = one_way_cuts_text(cuts), "but the other direction works"
     nodes = [name for link in cuts for name in link]
-    return statement(
+    return info_finding(
         "links-cut", text, subcode="one-way", nodes=nodes, detail=detail, short_detail=detail
     )
 
@@ -278,17 +280,17 @@ def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> l
     quorum = max((n.write_quorum for n in view.nodes.values()), default=0)
     reads = max((n.read_quorum for n in view.nodes.values()), default=0)
     first = _first_split_incident(view, groups)
-    timed = first is not None and not found_silent(view, first)
+    timed = first is not None and not down_since_first_poll(view, first)
     age = f" for {duration(now - first.began)}" if first is not None and timed else ""
     state_text = f"has been split{age}" if age else "is split"
     is_external = engine_info(view) is not None
-    sides_text = " | ".join(listed(group, 8) for group in groups)
+    sides_text = " | ".join(join_spaced(group, 8) for group in groups)
     if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
-        sides_text = " | ".join(listed(group, 1) for group in groups)
+        sides_text = " | ".join(join_spaced(group, 1) for group in groups)
     short = split_sides_text(groups)
     if is_external and len(short) > _SHORT_SPLIT_MAX:
         short = f"The cluster is split into {len(groups)} sides"
-    sides = statement(
+    sides = info_finding(
         "split-sides",
         f"The cluster {state_text}: {sides_text}",
         short,
@@ -297,21 +299,21 @@ def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> l
     )
     if is_external:
         return [sides]
-    statements = present(describe_one_way_cuts(view), sides)
+    statements = drop_none(describe_one_way_cuts(view), sides)
     if quorum:
         able = [name for group in groups if len(group) >= quorum for name in group]
         unable = [name for group in groups if len(group) < quorum for name in group]
         if not unable:
             subject = "Both sides" if len(groups) == 2 else "All sides"
             text = f"{subject} accept writes"
-            statements.append(statement("split-service", text, subcode="all-write"))
+            statements.append(info_finding("split-service", text, subcode="all-write"))
         else:
             operations = "reads and writes" if reads == quorum else "writes"
             short = f"{with_verb(unable, 'rejects', 'reject')} {operations}"
             rest = f"; {with_verb(able, 'is', 'are', 8)} available" if able else ""
             detail = f"whose default quorum is {quorum}{rest}"
             brief = f"but {with_verb(able, 'does', 'do')} not" if able else ""
-            service = statement(
+            service = info_finding(
                 "split-service",
                 short,
                 subcode="no-quorum",
@@ -320,7 +322,7 @@ def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> l
                 short_detail=brief,
             )
             statements.insert(0, service)
-    return [*statements, statement("no-arbiter", "No node acts as master")]
+    return [*statements, info_finding("no-arbiter", "No node acts as master")]
 
 
 def _first_split_incident(view: ClusterView, groups: NodeGroups) -> Incident | None:
@@ -333,11 +335,11 @@ def _first_split_incident(view: ClusterView, groups: NodeGroups) -> Incident | N
     return min(away or failed, key=lambda i: i.began, default=None)
 
 
-def _peers(view: ClusterView, membership: Agreement, name: NodeId) -> list[NodeId]:
+def _peers_that_know(view: ClusterView, membership: Agreement, name: NodeId) -> list[NodeId]:
     return [n for n in membership.observers if n != name and name in view.nodes[n].beliefs]
 
 
-def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
+def _peer_count_text(view: ClusterView, peers: list[NodeId]) -> str:
     return f"{len(peers)} {'peers' if view.sample is None else 'sampled peers'}"
 
 
@@ -348,7 +350,7 @@ def _peers_with_state(
     return [n for n, b in beliefs.items() if min_state <= b.state <= MemberState.REMOVED]
 
 
-def not_noticed_text(view: ClusterView) -> str:
+def undetected_failure_text(view: ClusterView) -> str:
     """Return a message stating that no peer has detected a node's failure yet.
 
     The wording depends on whether the system has a suspect state.
@@ -360,38 +362,44 @@ def _describe_suspicion(
     view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
     name, failure = incident.subject, describe_node_failure(view, now, incident)
-    peers = _peers(view, membership, name)
+    peers = _peers_that_know(view, membership, name)
     suspecting = _peers_with_state(view, peers, name, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
     if not suspecting and name in view.nodes and refuses_connections(view, name):
-        return [replace(failure, impact=f"{failure.impact}; {not_noticed_text(view)}")]
+        return [replace(failure, impact=f"{failure.impact}; {undetected_failure_text(view)}")]
     if not suspecting:
-        return [failure, _detection("unnoticed", capitalized(not_noticed_text(view)))]
+        return [
+            failure,
+            _detection_finding("unnoticed", capitalized(undetected_failure_text(view))),
+        ]
     if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
         verb = "has" if len(suspecting) == 1 else "have"
-        text = f"{len(suspecting)} of {_count_peers(view, peers)} {verb} lost contact with it"
-        return [failure, _detection("suspected-by-some" if unaware else "suspected-by-all", text)]
+        text = f"{len(suspecting)} of {_peer_count_text(view, peers)} {verb} lost contact with it"
+        return [
+            failure,
+            _detection_finding("suspected-by-some" if unaware else "suspected-by-all", text),
+        ]
     if unaware:
         verb = "suspects" if len(suspecting) == 1 else "suspect"
-        count = f"{len(suspecting)} of {_count_peers(view, peers)} {verb} it"
-        return [failure, _partial_detection("suspected-by-some", count, unaware)]
-    total = _count_peers(view, peers)
+        count = f"{len(suspecting)} of {_peer_count_text(view, peers)} {verb} it"
+        return [failure, _partial_detection_finding("suspected-by-some", count, unaware)]
+    total = _peer_count_text(view, peers)
     text = f"{peers[0]} suspects it" if len(peers) == 1 else f"All {total} suspect it"
     due = incident.stage("suspected").due
     time_left = f"; it has {duration(due - now)} to respond" if due > now else ""
-    return [failure, _detection("suspected-by-all", f"{text}{time_left}", text)]
+    return [failure, _detection_finding("suspected-by-all", f"{text}{time_left}", text)]
 
 
-def _partial_detection(subcode: str, count_text: str, unaware: list[NodeId]) -> Finding:
+def _partial_detection_finding(subcode: str, count_text: str, unaware: list[NodeId]) -> Finding:
     text = f"{count_text}; {with_verb(unaware, 'does', 'do')} not yet"
-    return _detection(subcode, text, count_text, unaware)
+    return _detection_finding(subcode, text, count_text, unaware)
 
 
 def _describe_dead_node(
     view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
     name = incident.subject
-    peers = _peers(view, membership, name)
+    peers = _peers_that_know(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
     failure = describe_node_failure(view, now, incident)
@@ -400,33 +408,35 @@ def _describe_dead_node(
     again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
     if again:
         verb = "considers" if again == 1 else "consider"
-        text = f"{again} of {_count_peers(view, peers)} {verb} it alive again"
-        return [failure, _detection("alive-again", text)]
+        text = f"{again} of {_peer_count_text(view, peers)} {verb} it alive again"
+        return [failure, _detection_finding("alive-again", text)]
     if unaware:
-        count = f"{len(marked_dead)} of {_count_peers(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
+        count = f"{len(marked_dead)} of {_peer_count_text(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
         # A node that is listed in `suspicions` is running, but these peers cannot reach it.
         subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
-        return [failure, _partial_detection(subcode, count, unaware)]
+        return [failure, _partial_detection_finding(subcode, count, unaware)]
     declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
     cause = declared if peers else "no peer is left to confirm it"
     first = replace(
         failure,
         code="node-dead",
         cause=cause,
-        short=f"{name} is {word_for_dead(view.nodes.get(name))}" if peers else failure.short,
+        short=f"{name} is {dead_node_label(view.nodes.get(name))}" if peers else failure.short,
         summary=f"{failure.impact}; {cause}",
     )
     if incident.stage("covered").began:
         successor = incident.stage("promoted").witness
         text = f"{successor} took over its slots"
-        return [first, statement("node-replaced", text, nodes=[successor])]
+        return [first, info_finding("node-replaced", text, nodes=[successor])]
     hints = (hint for node in membership.observers for hint in view.nodes[node].hints)
-    return present(first, hints_waiting(sum(h.count for h in hints if h.target == name), name))
+    return drop_none(
+        first, pending_hints_finding(sum(h.count for h in hints if h.target == name), name)
+    )
 
 
-def _removal_text(name: NodeId, gone: tuple[NodeId, ...], downtime_us: int | None = None) -> str:
+def _removal_text(name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | None = None) -> str:
     """Describe the removed nodes with `name` last, and optionally how long that node has been down."""
-    others = [other for other in gone if other != name]
+    others = [other for other in removed if other != name]
     text = f"{with_verb([*others, name], 'was', 'were')} removed from the ring"
     if downtime_us is None:
         return text
@@ -434,28 +444,32 @@ def _removal_text(name: NodeId, gone: tuple[NodeId, ...], downtime_us: int | Non
 
 
 def _describe_replica_rebuild(
-    view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
+    view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
     rebuilt, last = incident.stage("rebuilt"), incident.stage("one view")
-    removal = _removal_text(name, gone)
-    is_undated = found_silent(view, incident)
-    text = removal if is_undated else _removal_text(name, gone, now - incident.began)
-    first = statement("node-removed", text, removal, subcode="rebuilding", nodes=[name, *gone])
+    removal = _removal_text(name, down_nodes)
+    is_undated = down_since_first_poll(view, incident)
+    text = removal if is_undated else _removal_text(name, down_nodes, now - incident.began)
+    first = info_finding(
+        "node-removed", text, removal, subcode="rebuilding", nodes=[name, *down_nodes]
+    )
     stage = rebuilt if rebuilt.open else last
     built = f"{counted(rebuilt.count, 'replica')} rebuilt" if rebuilt.count else ""
     if not stage.waiting_on:
         return (
-            [first, statement("recovery-progress", built, subcode="rebuilt")] if built else [first]
+            [first, info_finding("recovery-progress", built, subcode="rebuilt")]
+            if built
+            else [first]
         )
     if not built or rebuilt.ended:
         return [first, _describe_pending_stage(stage)]
-    return [first, _progress(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
+    return [first, _progress_finding(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
 
 
-def _progress(stage: IncidentStage, text: str, short: str = "") -> Finding:
-    return statement(
-        "recovery-progress", text, short, subcode=stage.wait_code, nodes=stage.wait_nodes
+def _progress_finding(stage: IncidentStage, text: str, short_text: str = "") -> Finding:
+    return info_finding(
+        "recovery-progress", text, short_text, subcode=stage.wait_code, nodes=stage.wait_nodes
     )
 
 
@@ -465,17 +479,17 @@ def _describe_pending_stage(stage: IncidentStage) -> Finding:
     """
     waiting = stage.waiting_on
     if stage.wait_code == "reports":
-        return _progress(stage, "Waiting for fresh reports")
+        return _progress_finding(stage, "Waiting for fresh reports")
     if stage.name == "trees clean":
         short = "Anti-entropy is checking its replicas"
-        return _progress(stage, f"Waiting for {waiting}", short)
+        return _progress_finding(stage, f"Waiting for {waiting}", short)
     # The text is already a full sentence.
     if stage.wait_code == "transfers" and stage.name != "one view":
-        return _progress(stage, waiting)
-    return _progress(stage, f"Waiting for {waiting}")
+        return _progress_finding(stage, waiting)
+    return _progress_finding(stage, f"Waiting for {waiting}")
 
 
-def _describe_return(view: ClusterView, incident: Incident, membership: Agreement) -> list[Finding]:
+def _describe_rejoin(view: ClusterView, incident: Incident, membership: Agreement) -> list[Finding]:
     name = incident.subject
     back = incident.stage("back")
     node = view.nodes.get(name)
@@ -483,9 +497,11 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
     suffix = ""
     if engine_info(view) is not None:
         suffix = " with a new process" if restarted else ""
-        suffix = (role(view, name) if name in membership.observers else "") or suffix
+        suffix = (
+            replication_role_suffix(view, name) if name in membership.observers else ""
+        ) or suffix
     if not back.ended:
-        peers = _peers(view, membership, name)
+        peers = _peers_that_know(view, membership, name)
         epoch = node.epoch if node is not None and restarted else incident.epoch
         seeing = [
             n for n in peers
@@ -493,14 +509,16 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
             and view.nodes[n].beliefs[name].epoch >= epoch
         ]  # fmt: skip
         late = [n for n in peers if n not in seeing]
-        progress = f"{len(seeing)} of {_count_peers(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"
+        progress = f"{len(seeing)} of {_peer_count_text(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"
         never_gone = not restarted and not incident.stage("dead").began
         returns = f"{name} is responding again" if never_gone else f"{name} is rejoining{suffix}"
         short = returns if never_gone else f"{name} is rejoining"
         subcode = "answers-again" if never_gone else "rejoining"
-        first = statement("node-returning", returns, short, subcode=subcode, nodes=[name])
-        return [first, _partial_detection("seen-by-some", progress, late)] if late else [first]
-    first = statement("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
+        first = info_finding("node-returning", returns, short, subcode=subcode, nodes=[name])
+        return (
+            [first, _partial_detection_finding("seen-by-some", progress, late)] if late else [first]
+        )
+    first = info_finding("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
     returned = incident.stage("returned")
     if returned.open and returned.wait_code == "hints-delivered":
         hints_by_node = {
@@ -511,10 +529,13 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
         }
         remaining = sum(hints_by_node.values())
         total = total_hints_to_deliver(
-            incident.stage("hints"), returned, remaining, removed=incident.removed
+            incident.stage("hints"), returned, remaining, was_evicted=incident.removed
         )
         text = f"{remaining:,} of {counted(total, 'hint')} {'is' if remaining == 1 else 'are'} still pending"
-        return [first, _progress(returned, f"{text} on {joined(list(hints_by_node))}", text)]
+        return [
+            first,
+            _progress_finding(returned, f"{text} on {joined(list(hints_by_node))}", text),
+        ]
     final_stages: tuple[StageName, ...] = ("returned", "one view", "trees clean")
     waiting = [s for s in map(incident.stage, final_stages) if s.open and s.waiting_on]
     return [first, _describe_pending_stage(waiting[0])] if waiting else [first]
@@ -542,10 +563,10 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
 
 
 def _describe_finished_incident(
-    view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
+    view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
-    names = [each for each in incident.subjects if not incident.sides or each not in gone]
+    names = [each for each in incident.subjects if not incident.sides or each not in down_nodes]
     took = duration(incident.ended - incident.began)
     if incident.false_alarm:
         event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
@@ -555,7 +576,7 @@ def _describe_finished_incident(
         end = "but was not declared dead" if noticed else f"and no peer {verb} it"
         alarm = "False alarm" if noticed else "No alarm"
         return [
-            statement(
+            info_finding(
                 "false-alarm",
                 f"{alarm}: {name} {event} for {took}",
                 f"{name} is responding again",
@@ -567,20 +588,23 @@ def _describe_finished_incident(
         ]
     if incident.interrupted:
         text = f"{joined(incident.subjects)} rejoined, and failed again after {took}"
-        return [statement("node-gone-again", text, subcode="interrupted", nodes=[name])]
+        return [info_finding("node-gone-again", text, subcode="interrupted", nodes=[name])]
     if not incident.returned:
         count = incident.stage("rebuilt").count
         detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
-        text, short = _removal_text(name, gone, now - incident.began), _removal_text(name, gone)
-        nodes = [name, *gone]
+        text, short = (
+            _removal_text(name, down_nodes, now - incident.began),
+            _removal_text(name, down_nodes),
+        )
+        nodes = [name, *down_nodes]
         return [
-            statement("node-removed", text, short, subcode="rebuilt", nodes=nodes, detail=detail)
+            info_finding("node-removed", text, short, subcode="rebuilt", nodes=nodes, detail=detail)
         ]
     parts: list[str] = []
     declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts([incident])
     if declared and not incident.removed:
         parts.append(f"declared dead after {duration(declared)}")
-    away, recovery = outage_and_recovery([incident])
+    away, recovery = outage_and_recovery_us([incident])
     has_no_spare = architecture_of(view) in ("single", "primary")
     if recovery and (has_no_spare or engine_info(view) is not None):
         parts = [f"returned after {duration(away)}", f"recovery took another {duration(recovery)}"]
@@ -600,7 +624,7 @@ def _describe_finished_incident(
         brief.append("no write lost")
     back_text = f"{with_verb(names, 'is', 'are')} back" if names else "The split is healed"
     return [
-        statement(
+        info_finding(
             "node-recovered",
             f"{back_text}: {parts[0]}",
             f"{back_text}. {brief[0]}",
@@ -612,7 +636,7 @@ def _describe_finished_incident(
     ]
 
 
-def rates_clause(view: ClusterView, now: int) -> Finding | None:
+def describe_request_rate(view: ClusterView, now: int) -> Finding | None:
     """Return the rate of the workload's writes, or else of all operations, and the p99 latency."""
     load = view.load
     if load is not None and load.interval_us:
@@ -626,9 +650,9 @@ def rates_clause(view: ClusterView, now: int) -> Finding | None:
         if total < 0.5:
             return None
         rate = f"{total:,.0f} operations/s"
-    worst = slowest_now_us(view, now)
+    worst = cluster_worst_p99_us(view, now)
     if worst:
         rate += f", p99 {worst / 1000:,.0f} ms"
-    audited = load is not None and load.audited > 0 and not audit_preceded_recovery(view)
+    audited = load is not None and load.audited > 0 and not loss_check_preceded_recovery(view)
     none_lost = load is not None and audited and not load.unreadable
-    return statement("client-rates", rate, f"{rate}, none lost" if none_lost else "")
+    return info_finding("client-rates", rate, f"{rate}, none lost" if none_lost else "")

@@ -1,6 +1,6 @@
 """Describes clusters that have a master: which node leads, and which writes were lost or rejected.
 
-`master_clauses` returns the verdict's statements, most severe first: several masters, no master, an
+`describe_master_health` returns the verdict's statements, most severe first: several masters, no master, an
 unreachable master, discarded writes and a long queue. All numbers come from node reports and from
 the workload's results.
 """
@@ -13,17 +13,25 @@ from cluster.config import ArchitectureName
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.incidents import split_sides_text
-from tui.status.health.statements import present, statement
-from tui.status.state.agreement import Agreement, NodeGroups, is_live, sides
-from tui.status.state.coverage import common_ring, serves
+from tui.status.health.statements import drop_none, info_finding
+from tui.status.state.agreement import Agreement, NodeGroups, is_live, split_sides
+from tui.status.state.coverage import common_ring, is_serving
 from tui.status.state.masters import (
     architecture_of,
     followers,
-    last_mastership,
+    last_ended_master_term,
     leaders,
     leading_since,
 )
-from tui.view.format import Tone, counted, duration, joined, listed, singular_or_plural, with_verb
+from tui.view.format import (
+    Tone,
+    counted,
+    duration,
+    join_spaced,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
 from tui.view.model import ClusterView
 
 FOUNDING_US: Final = 1_000_000
@@ -48,7 +56,7 @@ class _MasterContext(NamedTuple):
     masters: tuple[NodeId, ...]
 
 
-def master_clauses(
+def describe_master_health(
     view: ClusterView, now: int, membership: Agreement
 ) -> tuple[Tone, list[Finding]] | None:
     """Return the severity and the status messages about the cluster's masters.
@@ -61,13 +69,13 @@ def master_clauses(
     context = _MasterContext(view, now, membership, kind, membership.observers, leaders(view, now))
     if len(context.masters) > 1:
         return "bad", [_describe_several_masters(context), _describe_followers(context)]
-    split = sides(view, now)
+    split = split_sides(view, now)
     discarded = _describe_discarded_writes(context)
     has_fixed_master = kind in ("single", "primary")
     if not context.masters and not view.court.terms and not has_fixed_master and not split:
         alive = f"{counted(len(context.live), 'node is', 'nodes are')} alive"
         text, short = f"{alive}, but no master is elected yet", "No master is elected yet"
-        return "plain", [statement("master-missing", text, short, subcode="not-elected-yet")]
+        return "plain", [info_finding("master-missing", text, short, subcode="not-elected-yet")]
     if not context.masters:
         causes = _describe_split(context, split) if split else []
         if has_fixed_master or not split:  # No side of a split can replace a fixed master.
@@ -81,7 +89,9 @@ def master_clauses(
     if names:
         short = f"{with_verb(names, 'has', 'have')} no master"
         text = f"{short} and {singular_or_plural(names, 'rejects', 'reject')} all requests"
-        missing = statement("master-missing", text, short, subcode="unknown-to-some", nodes=names)
+        missing = info_finding(
+            "master-missing", text, short, subcode="unknown-to-some", nodes=names
+        )
         return "warn", [missing, _describe_leader(context)]
     return _describe_master_change(context) or _describe_master_backlog(context)
 
@@ -101,9 +111,9 @@ def describe_master_agreement(view: ClusterView, now: int, membership: Agreement
     if following == len(live):
         text = f"{len(live)} nodes agree on {master_label}"
         short = f"{len(live)} nodes follow master {master}"
-        return statement("master-agreed", text, short, subcode="all", nodes=[master])
+        return info_finding("master-agreed", text, short, subcode="all", nodes=[master])
     text = f"{following} of {len(live)} nodes follow {master_label}"
-    return statement("master-agreed", text, subcode="some", nodes=[master])
+    return info_finding("master-agreed", text, subcode="some", nodes=[master])
 
 
 def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
@@ -111,7 +121,7 @@ def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) 
     ring = common_ring(view.nodes, now)
     if ring is None:
         return None
-    up = [m for m in ring.members if m in view.nodes and serves(view.nodes[m], membership)]
+    up = [m for m in ring.members if m in view.nodes and is_serving(view.nodes[m], membership)]
     n, k = len(ring.members), len(up)
     match architecture_of(view):
         case "masterless":
@@ -120,27 +130,29 @@ def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) 
             holder = ring.members[0]
             where = holder if k else f"{holder}'s disk"
             text = f"All data is stored only on {where}"
-            return statement("replica-layout", text, subcode="single", nodes=[holder])
+            return info_finding("replica-layout", text, subcode="single", nodes=[holder])
         case "primary":
             gone = [m for m in ring.members if m not in up]
             if not gone:
                 text = f"Keys are spread over {counted(n, 'worker')} without replication"
-                return statement("replica-layout", text, subcode="primary")
+                return info_finding("replica-layout", text, subcode="primary")
             lost = {ring.members.index(m) for m in gone}
             count = sum(1 for owners in ring.owners if owners and owners[0] in lost)
             text = f"{count} of {ring.partitions} partitions were stored only on {joined(gone)}"
             short = f"{count} partitions are unavailable"
-            return statement("replicas-reduced", text, short, subcode="only-copy-lost", nodes=gone)
+            return info_finding(
+                "replicas-reduced", text, short, subcode="only-copy-lost", nodes=gone
+            )
         case "failover":
             text = f"{k} of {n} replicas are up; replication is asynchronous"
-            return statement(
+            return info_finding(
                 "replica-layout", text, "Replication is asynchronous", subcode="failover"
             )
         case "majority":
             quorum = max((view.nodes[m].write_quorum for m in up), default=0)
             short = f"{k} of {n} replicas are up"
             text = f"{short}; the quorum is {quorum}"
-            return statement("replica-layout", text, short, subcode="majority")
+            return info_finding("replica-layout", text, short, subcode="majority")
 
 
 # --- several masters -----------------------------------------------------------------------------
@@ -158,11 +170,11 @@ def _describe_several_masters(context: _MasterContext) -> Finding:
             f"{joined(masters)} have claimed to be master{age}; only {top} (term {term}) can commit"
         )
         short = f"{count_text} nodes claim to be master; only {top} can commit"
-        return statement("several-masters", text, short, subcode="one-commits", nodes=masters)
+        return info_finding("several-masters", text, short, subcode="one-commits", nodes=masters)
     quantifier = "both" if len(masters) == 2 else "all"
     text = f"{count_text} masters{age}: {joined(masters)} {quantifier} accept writes"
     short = f"{joined(masters)} {quantifier} act as master and accept writes"
-    return statement("several-masters", text, short, subcode="all-write", nodes=masters)
+    return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
 
 
 def _describe_followers(context: _MasterContext) -> Finding:
@@ -171,7 +183,7 @@ def _describe_followers(context: _MasterContext) -> Finding:
         led = followers(context.view, context.now, master)
         clause = f"{with_verb(led, 'follows', 'follow')} {master}"
         parts.append(clause if led else f"{master} has no followers")
-    return statement("followers", "; ".join(parts))
+    return info_finding("followers", "; ".join(parts))
 
 
 # --- missing or unreachable master ----------------------------------------------------------------
@@ -182,8 +194,8 @@ def _describe_split(context: _MasterContext, groups: NodeGroups) -> list[Finding
     view, now = context.view, context.now
     since = min((i.began for i in view.incidents if not i.ended), default=0)
     age = f" for {duration(now - since)}" if since else ""
-    sides_text = " | ".join(listed(group, 8) for group in groups)
-    split = statement(
+    sides_text = " | ".join(join_spaced(group, 8) for group in groups)
+    split = info_finding(
         "split-sides",
         f"Split{age}: {sides_text}",
         split_sides_text(groups),
@@ -206,22 +218,22 @@ def _describe_split(context: _MasterContext, groups: NodeGroups) -> list[Finding
             text = f"{group_label} {verb} no master yet"
             subcode = "no-master"
         short = f"{joined(group, 8)} {rejects} all requests"
-        statements.append(statement("split-service", text, short, subcode=subcode, nodes=group))
+        statements.append(info_finding("split-service", text, short, subcode=subcode, nodes=group))
     for group in with_master:
         master = next(n for n in group if n in context.masters)
         term = view.nodes[master].rule.term
         led = [n for n in group if n != master]
         text = f"{master} leads {joined(led, 8)}" if led else f"{master} has no followers"
         text += f" (term {term})" if term else ""
-        statements.append(statement("master-leads", text, nodes=[master, *led]))
-    return present(*statements, _describe_write_results(context, since), split)
+        statements.append(info_finding("master-leads", text, nodes=[master, *led]))
+    return drop_none(*statements, _describe_write_results(context, since), split)
 
 
 def _describe_missing_master(context: _MasterContext) -> list[Finding]:
     """Describe a cluster in which no live node acts as master."""
     view, now = context.view, context.now
     alive = f"{counted(len(context.live), 'node is', 'nodes are')} alive"
-    last = last_mastership(view)
+    last = last_ended_master_term(view)
     since = last.ended if last is not None else 0
     write_results = _describe_write_results(context, since)
     if context.kind in ("single", "primary"):
@@ -229,20 +241,22 @@ def _describe_missing_master(context: _MasterContext) -> list[Finding]:
         reason = _master_absence_reason(context, master)
         short = f"{master} {reason}, and no other node can be master"
         text = f"{short}. {write_results.impact}; {alive}" if write_results else f"{short}; {alive}"
-        return [statement("master-missing", text, short, subcode="irreplaceable", nodes=[master])]
+        return [
+            info_finding("master-missing", text, short, subcode="irreplaceable", nodes=[master])
+        ]
     age = f" for {duration(now - since)}" if since else ""
     quorum = _quorum_size(context)
     if context.kind == "majority" and len(context.live) < quorum:
         cause = f"{alive}, and {quorum} are needed"
         text = f"No quorum{age}: {cause}. All requests are rejected"
-        return [statement("master-missing", text, f"No quorum: {cause}", subcode="no-majority")]
+        return [info_finding("master-missing", text, f"No quorum: {cause}", subcode="no-majority")]
     cause, nodes = "no node was elected", ()
     if last is not None:
         cause, nodes = f"{last.node} {_master_absence_reason(context, last.node)}", (last.node,)
     recovery = "an election is pending" if context.kind == "majority" else "failover is pending"
     text, short = f"No master{age}: {cause}, and {recovery}", f"No master: {cause}"
-    missing = statement("master-missing", text, short, subcode="electing", nodes=nodes)
-    return present(missing, write_results)
+    missing = info_finding("master-missing", text, short, subcode="electing", nodes=nodes)
+    return drop_none(missing, write_results)
 
 
 def _configured_master(context: _MasterContext) -> NodeId:
@@ -261,7 +275,7 @@ def _master_absence_reason(context: _MasterContext, name: NodeId) -> str:
         return "is paused"
     if is_live(node, context.now):
         return "stepped down"
-    state = context.membership.state(name)
+    state = context.membership.majority_state(name)
     return "is dead" if state in (MemberState.DEAD, MemberState.REMOVED) else "is silent"
 
 
@@ -269,18 +283,18 @@ def _quorum_size(context: _MasterContext) -> int:
     return max((n.write_quorum for n in context.view.nodes.values()), default=0)
 
 
-def _describe_write_results(context: _MasterContext, since: int) -> Finding | None:
+def _describe_write_results(context: _MasterContext, since_us: int) -> Finding | None:
     """Return a status message that says how many recent writes succeeded. Only measurements that
-    began after `since` count.
+    began after `since_us` count.
     """
-    after = max(since, context.now - WRITE_RESULTS_US)
+    after = max(since_us, context.now - WRITE_RESULTS_US)
     tallies = [tally for tally in context.view.court.operation_counts if tally.began >= after]
     tried = sum(tally.tried for tally in tallies)
     if tried < MIN_WRITE_RESULTS:
         return None
     done = sum(tally.succeeded for tally in tallies)
     text = f"{done} of the last {tried} writes succeeded"
-    return statement("client-answers", text)
+    return info_finding("client-answers", text)
 
 
 # --- a single master ------------------------------------------------------------------------------
@@ -297,7 +311,9 @@ def _describe_discarded_writes(context: _MasterContext) -> list[Finding]:
         names = list(dict.fromkeys(d.node for d in discards))
         short = f"{joined(names)} discarded {counted(sum(d.count for d in discards), noun)}"
         text, nodes = f"{short} to follow {master}", [*names, master]
-        statements.append(statement("writes-discarded", text, short, subcode=subcode, nodes=nodes))
+        statements.append(
+            info_finding("writes-discarded", text, short, subcode=subcode, nodes=nodes)
+        )
     return statements
 
 
@@ -307,7 +323,7 @@ def _describe_leader(context: _MasterContext) -> Finding:
     count = len(followers(context.view, context.now, master))
     text = f"{master} leads {counted(count, 'follower')}"
     text += f" (term {term})" if term else ""
-    return statement("master-leads", text, nodes=[master])
+    return info_finding("master-leads", text, nodes=[master])
 
 
 def _describe_master_change(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
@@ -315,7 +331,7 @@ def _describe_master_change(context: _MasterContext) -> tuple[Tone, list[Finding
     if the master has not changed recently, or if the cluster has recovered since the change.
     """
     master = context.masters[0]
-    began, last = leading_since(context.view, master), last_mastership(context.view)
+    began, last = leading_since(context.view, master), last_ended_master_term(context.view)
     if last is None or not began or context.now - began > RECENT_CHANGE_US or last.node == master:
         return None
     if last.ended - last.began < FOUNDING_US:
@@ -335,8 +351,8 @@ def _describe_master_change(context: _MasterContext) -> tuple[Tone, list[Finding
     following = 1 + len(followers(context.view, context.now, master))
     followers_text = f"{following} of {len(context.live)} nodes follow it"
     short, nodes = f"{master} is the new master", [master, last.node]
-    change = statement("master-changed", text, short, detail=f"{since}{cost}", nodes=nodes)
-    return "warn", [change, statement("followers", followers_text, subcode="count")]
+    change = info_finding("master-changed", text, short, detail=f"{since}{cost}", nodes=nodes)
+    return "warn", [change, info_finding("followers", followers_text, subcode="count")]
 
 
 def _describe_master_backlog(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
@@ -346,4 +362,4 @@ def _describe_master_backlog(context: _MasterContext) -> tuple[Tone, list[Findin
     if queue < QUEUE_LONG:
         return None
     text = f"{counted(queue, 'request is', 'requests are')} queued on {master}"
-    return "warn", [statement("master-queue", text, nodes=[master]), _describe_leader(context)]
+    return "warn", [info_finding("master-queue", text, nodes=[master]), _describe_leader(context)]

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import PathProblem
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.state.agreement import Agreement
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView, NodeView
@@ -34,7 +34,7 @@ def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
         if not _is_due_to_fault_or_outage(view, membership, view.nodes[name], problem)
     ]
     tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
-    exhausted = in_order(path.node for path in tcp if path.problem.error == "too-many-files")
+    exhausted = sorted_nodes(path.node for path in tcp if path.problem.error == "too-many-files")
     # A node without free file descriptors doesn't accept connections either.
     tcp = [path for path in tcp if {path.node, path.problem.peer}.isdisjoint(exhausted)]
     alarms = [_open_file_limit_alarm(exhausted)] if exhausted else []
@@ -58,24 +58,24 @@ def _is_due_to_fault_or_outage(
         return True
     if node.faults or peer.faults:
         return True
-    state = membership.state(peer.name)
+    state = membership.majority_state(peer.name)
     if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.
         return state is MemberState.LEFT
     return state is not None and state >= MemberState.DEAD
 
 
 def _affected_nodes(paths: list[_ReportedPathProblem]) -> tuple[NodeId, ...]:
-    return in_order(name for path in paths for name in (path.node, path.problem.peer))
+    return sorted_nodes(name for path in paths for name in (path.node, path.problem.peer))
 
 
-def _describe_paths(paths: list[_ReportedPathProblem], limit: int) -> str:
+def _describe_paths(paths: list[_ReportedPathProblem], max_names: int) -> str:
     """Describe where network problems occur. If all affected connections involve one node, the text
     names that node. Otherwise it lists all nodes involved.
     """
     ends = _affected_nodes(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
     if len(shared) != 1:
-        return f"between {joined(ends, limit)}"
+        return f"between {joined(ends, max_names)}"
     peers = [name for name in ends if name not in shared]
     return f"between {shared[0]} and {len(peers)} peers"
 
@@ -93,7 +93,7 @@ def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
 
 
 def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
-    reporters = in_order(path.node for path in paths)
+    reporters = sorted_nodes(path.node for path in paths)
     failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
     errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
     return build_alarm(
@@ -103,9 +103,9 @@ def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> 
         impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
         cause=f"TCP connections {_describe_paths(paths, 5)} {errors}, although UDP passes",
         next_step="allow TCP on the gossip port in every firewall between these nodes",
-        short=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_text=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="open the gossip port for TCP",
-        link="matrix",
+        link_screen="matrix",
     )
 
 
@@ -117,9 +117,9 @@ def _open_file_limit_alarm(names: tuple[NodeId, ...]) -> Finding:
         impact=f"{joined(names)} cannot connect to other nodes",
         cause="the limit of open files is reached",
         next_step=f"raise the limit (`ulimit -n`) and restart {joined(names)}",
-        short=f"{with_verb(names, 'is', 'are', SHORT_NAMES_MAX)} out of file descriptors",
+        short_text=f"{with_verb(names, 'is', 'are', SHORT_NAMES_MAX)} out of file descriptors",
         short_step="raise `ulimit -n`",
-        link="node",
+        link_screen="node",
     )
 
 
@@ -131,9 +131,9 @@ def _udp_blocked_alarm(paths: list[_ReportedPathProblem]) -> Finding:
         impact="Running nodes can be declared dead",
         cause=f"UDP probes {_describe_paths(paths, 5)} get no response, although TCP passes",
         next_step="allow UDP on the gossip port in every firewall between these nodes",
-        short=f"UDP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_text=f"UDP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="open the gossip port for UDP",
-        link="matrix",
+        link_screen="matrix",
     )
 
 
@@ -148,7 +148,7 @@ def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
         "although small packets pass",
         next_step="lower the MTU of the nodes' interfaces to that of the path, "
         "or allow the ICMP messages of path MTU discovery",
-        short=f"Large packets are lost {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_text=f"Large packets are lost {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="lower the MTU of their interfaces",
-        link="matrix",
+        link_screen="matrix",
     )

@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.checks import disks_reject_phrase, lacks_writable_disk_quorum
-from tui.status.health.statements import restate, statement
+from tui.status.health.checks import failing_disks_text, lacks_writable_disk_quorum
+from tui.status.health.statements import info_finding, reword_alarm
 from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
-from tui.status.state.legacy_findings import disk_cause, has_full_disk
+from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.status.state.masters import architecture_of
 from tui.view.format import Tone, joined
 from tui.view.model import ClusterView, OperationOutcomeCounts
@@ -69,8 +69,8 @@ def current_success_rate(view: ClusterView) -> SuccessRate | None:
     return share if share.tried else None
 
 
-def add_refusals(
-    view: ClusterView, now: int, tone: Tone, line: list[Finding], alarms: Sequence[Finding]
+def add_rejected_request_findings(
+    view: ClusterView, now: int, tone: Tone, findings: list[Finding], alarms: Sequence[Finding]
 ) -> tuple[Tone, list[Finding]]:
     """Add messages about rejected operations to the status line. Errors that nodes and disks report
     come first, followed by the workload's success rate.
@@ -81,19 +81,19 @@ def add_refusals(
     low_success: list[Finding] = []
     if share is not None and not failed and architecture_of(view) == "masterless":
         text = f"Only {share} of operations succeeded in {SPAN_US // 1_000_000} s"
-        low_success = [statement("few-answered", text)]
+        low_success = [info_finding("few-answered", text)]
     refusing = [node for node in view.nodes.values() if refuses_writes(node, now)]
     if not refusing and low_success:
-        return "bad", [*line[:1], *low_success, *line[1:]]
+        return "bad", [*findings[:1], *low_success, *findings[1:]]
     if not refusing:
-        return tone, [*failed, *line]
+        return tone, [*failed, *findings]
     names = [node.name for node in refusing]
-    cause = disk_cause(refusing[0].refusal, refusing[0].disk_cause)
+    cause = disk_error_cause(refusing[0].refusal, refusing[0].disk_cause)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or lacks_writable_disk_quorum(view, now, names):
-        short = f"Writes fail: {disks_reject_phrase(names)} them"
+        short = f"Writes fail: {failing_disks_text(names)} them"
         text = f"{short} ({cause})" if cause else short
-        return "bad", [_disk_finding(alarms, names, text, short), *low_success, *line]
+        return "bad", [_disk_error_finding(alarms, names, text, short), *low_success, *findings]
     is_single = len(names) == 1
     if has_full_disk(refusing[0]):
         reason = "its disk is full" if is_single else "their disks are full"
@@ -104,12 +104,14 @@ def add_refusals(
     served = tone != "bad" and not any(finding.code == "too-few-owners" for finding in alarms)
     short = f"{joined(names)} cannot store writes ({reason})"
     effect = f"{'requests succeed, but ' if served else ''}keys lack {missing_replicas}"
-    disks = _disk_finding(alarms, names, f"{short}; {effect}", short)
-    rest = [finding for finding in line if finding.code != "replicas-available"]
+    disks = _disk_error_finding(alarms, names, f"{short}; {effect}", short)
+    rest = [finding for finding in findings if finding.code != "replicas-available"]
     return "bad" if tone == "bad" else "warn", [*failed, disks, *rest]
 
 
-def _disk_finding(alarms: Sequence[Finding], names: list[NodeId], text: str, short: str) -> Finding:
+def _disk_error_finding(
+    alarms: Sequence[Finding], names: list[NodeId], text: str, short_text: str
+) -> Finding:
     """Return a message about disks that reject writes.
 
     Normally the message is an alarm. If the same nodes have more severe problems, it is only
@@ -117,5 +119,5 @@ def _disk_finding(alarms: Sequence[Finding], names: list[NodeId], text: str, sho
     """
     for alarm in alarms:
         if alarm.subcode == "refusing" and list(alarm.nodes) == names:
-            return restate(alarm, text, short)
-    return statement("disk-refuses-writes", text, short, nodes=names)
+            return reword_alarm(alarm, text, short_text)
+    return info_finding("disk-refuses-writes", text, short_text, nodes=names)

@@ -5,24 +5,25 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
+from cluster.config import TimeUs
 from cluster.values.evidence import Requirement
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms
 from tui.status.health.checks import MEMBER_STATES
-from tui.status.health.evidence import describe_single_points, first_and_more
+from tui.status.health.evidence import describe_single_points_of_failure, format_first_and_count
 from tui.status.health.findings import assess_health
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
-from tui.status.health.statements import present
+from tui.status.health.statements import drop_none
 from tui.status.health.verdict import verdict
-from tui.status.health.voter_checks import awaited_founders
-from tui.status.state.agreement import agreement
+from tui.status.health.voter_checks import voters_blocking_restart
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
-from tui.status.state.requirements import Shortfall, margin, shortfalls
+from tui.status.state.requirements import Shortfall, fault_tolerance, unmet_requirements
 from tui.status.state.system import engine_info, traits_of
-from tui.status.text.finding_text import mid_sentence
+from tui.status.text.finding_text import uncapitalize
 from tui.view.format import duration, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -44,11 +45,11 @@ class Prediction(NamedTuple):
     """The reasons why the outcome is unknown."""
 
 
-def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Prediction:
+def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Prediction:
     """Return what would fail if the `stopped` nodes stopped now."""
     assessment = assess_health(view, now)
     evidence, unknown = assessment.evidence, list(assessment.unverified)
-    failures = shortfalls(evidence, stopped)
+    failures = unmet_requirements(evidence, stopped)
     broken = [each.requirement for each in failures]
     failovers = [
         r.subject for r in evidence.requirements if r.leader in stopped and r not in broken
@@ -62,7 +63,7 @@ def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Predict
         elif {*evidence.members} <= {*stopped}:
             return Prediction("fails", [Shortfall(Requirement("data", "all requests", ()))], [], [])
         unknown = [
-            SkippedCheck("the remaining nodes", mid_sentence(r, view.nodes)) for r in reasons
+            SkippedCheck("the remaining nodes", uncapitalize(r, view.nodes)) for r in reasons
         ]
     outcome = "unknown" if unknown else "fails" if failures else "safe"
     return Prediction(outcome, failures, failovers, unknown)
@@ -77,20 +78,20 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
     problems = alarms(view, now)
     if not problems or any(f.subcode not in MEMBER_STATES for f in problems):
         return False
-    absent = view.nodes.keys() - agreement(view, now).observers
+    absent = view.nodes.keys() - member_agreement(view, now).observers
     are_absent = all(absent.issuperset(problem.nodes) for problem in problems)
-    return are_absent and predict(view, now, absent).outcome == "safe"
+    return are_absent and predict_stop_impact(view, now, absent).outcome == "safe"
 
 
 def restart_warnings(view: ClusterView, now: int) -> list[str]:
     """Return the reasons why stopping a node might be unsafe, although waiting wouldn't help."""
     assessment = assess_health(view, now)
-    fragile = present(describe_single_points(assessment.evidence))
+    fragile = drop_none(describe_single_points_of_failure(assessment.evidence))
     texts = (*(finding.impact for finding in fragile), *map(skipped_text, assessment.unverified))
     return [f"{text}." for text in texts]
 
 
-def restart_blocker(view: ClusterView, now: int) -> str:
+def restart_wait_reason(view: ClusterView, now: int) -> str:
     """Return the reason why a rolling restart must wait, or an empty string if there is nothing
     to wait for.
 
@@ -102,16 +103,18 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     fix them.
     """
     if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
-        return verdict(view, now).whole
-    if operations := margin(assess_health(view, now).evidence).operations:
-        return f"In progress: {first_and_more(operations)}."
+        return verdict(view, now).full_text
+    if operations := fault_tolerance(assess_health(view, now).evidence).operations:
+        return f"In progress: {format_first_and_count(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
-        awaited = awaited_founders(view, membership)
+        awaited = voters_blocking_restart(view, membership)
         return f"{with_verb(awaited, 'has', 'have')} no vote yet." if awaited else ""
-    members = [n for n in view.nodes.values() if membership.state(n.name) is not MemberState.LEFT]
+    members = [
+        n for n in view.nodes.values() if membership.majority_state(n.name) is not MemberState.LEFT
+    ]
     ring = common_ring(view.nodes, now)
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
@@ -119,7 +122,7 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     return ""
 
 
-def unlisted_hints_blocker(view: ClusterView, now: int, failed_at: int) -> str:
+def delayed_hints_wait_reason(view: ClusterView, now: int, failed_at: TimeUs) -> str:
     """Return the reason to wait for hints that an external system doesn't list yet, or an empty
     string. `failed_at` is the last time at which the cluster had a problem, or 0.
     """

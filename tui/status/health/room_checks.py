@@ -10,10 +10,10 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from cluster.values.room_jobs import printable
+from cluster.values.room_jobs import escape_unprintable
 from cluster.values.snapshot import RoomCode
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
-from tui.status.health.statements import present
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from tui.status.health.statements import drop_none
 from tui.status.state.agreement import Agreement
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -24,7 +24,7 @@ ROOMS_NAMED_MAX: Final = 3
 ERROR_MAX: Final = 200
 """Maximum number of characters of a worker's error that an alarm includes."""
 
-_Reports = dict[NodeId, RoomCode]
+_RoomCodeByNode = dict[NodeId, RoomCode]
 
 
 def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
@@ -34,7 +34,7 @@ def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     reports = {name: code for name in membership.observers if (code := view.nodes[name].room_code)}
     if not reports:
         return []
-    return present(
+    return drop_none(
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
         _quarantine_alarm(reports),
@@ -43,13 +43,13 @@ def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     )
 
 
-def _can_run_all_rooms(reports: _Reports) -> bool:
+def _can_run_all_rooms(reports: _RoomCodeByNode) -> bool:
     return not any(code.unrunnable_count for code in reports.values())
 
 
-def _missing_file_alarm(reports: _Reports) -> Finding | None:
-    names = in_order(name for name, code in reports.items() if not code.digest)
-    loaded = in_order(name for name, code in reports.items() if code.digest)
+def _missing_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    names = sorted_nodes(name for name, code in reports.items() if not code.digest)
+    loaded = sorted_nodes(name for name, code in reports.items() if code.digest)
     if not names or not loaded:
         return None
     return build_alarm(
@@ -60,22 +60,22 @@ def _missing_file_alarm(reports: _Reports) -> Finding | None:
         cause=f"{with_verb(loaded, 'has', 'have')} a --rooms file, "
         f"and {with_verb(names, 'has', 'have')} none",
         next_step=f"restart {joined(names)} with the same --rooms file",
-        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
         short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the file of {loaded[0]}",
-        link="rooms",
+        link_screen="rooms",
         clients_served=_can_run_all_rooms(reports),
     )
 
 
-def _file_mismatch_alarm(reports: _Reports) -> Finding | None:
+def _file_mismatch_alarm(reports: _RoomCodeByNode) -> Finding | None:
     """Return an alarm for the nodes whose rooms file differs from the most common version."""
     versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
     counts = Counter(versions.values())
     if len(counts) < 2:
         return None
     common = counts.most_common(1)[0][0]
-    names = in_order(name for name, version in versions.items() if version != common)
-    others = in_order(versions.keys() - names)
+    names = sorted_nodes(name for name, version in versions.items() if version != common)
+    others = sorted_nodes(versions.keys() - names)
     return build_alarm(
         "views-differ",
         "rooms-file-differs",
@@ -83,18 +83,18 @@ def _file_mismatch_alarm(reports: _Reports) -> Finding | None:
         impact="A room can behave differently when it moves to another node",
         cause=f"the --rooms file of {joined(names)} differs from that of {joined(others)}",
         next_step="restart the outdated nodes with the current file, one at a time",
-        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
         short_step="give all nodes the same file",
-        link="rooms",
+        link_screen="rooms",
         clients_served=_can_run_all_rooms(reports),
     )
 
 
-def _missing_room_kind_alarm(reports: _Reports) -> Finding | None:
+def _missing_room_kind_alarm(reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.unrunnable_count}
     if not affected:
         return None
-    names, count = in_order(affected), sum(code.unrunnable_count for code in affected.values())
+    names, count = sorted_nodes(affected), sum(code.unrunnable_count for code in affected.values())
     kinds = sorted({kind for code in affected.values() for kind in code.missing_kinds})
     return build_alarm(
         "application-stopped",
@@ -103,17 +103,17 @@ def _missing_room_kind_alarm(reports: _Reports) -> Finding | None:
         impact=f"{counted(count, 'room rejects', 'rooms reject')} every call",
         cause=f"no --rooms file on {joined(names)} defines {_format_example_names(kinds, len(kinds))}",
         next_step=f"restart {joined(names)} with a --rooms file that defines every kind in use",
-        short=f"{with_verb(names, 'lacks', 'lack', SHORT_NAMES_MAX)} the code for {counted(count, 'room')}",
+        short_text=f"{with_verb(names, 'lacks', 'lack', SHORT_NAMES_MAX)} the code for {counted(count, 'room')}",
         short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the right --rooms file",
-        link="rooms",
+        link_screen="rooms",
     )
 
 
-def _quarantine_alarm(reports: _Reports) -> Finding | None:
+def _quarantine_alarm(reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.quarantined_count}
     if not affected:
         return None
-    names, count = in_order(affected), sum(code.quarantined_count for code in affected.values())
+    names, count = sorted_nodes(affected), sum(code.quarantined_count for code in affected.values())
     rooms = sorted(room for code in affected.values() for room in code.quarantined)
     subject = counted(count, "room is", "rooms are")
     return build_alarm(
@@ -124,17 +124,17 @@ def _quarantine_alarm(reports: _Reports) -> Finding | None:
         cause=f"the code of {_format_example_names(rooms, count)} failed repeatedly",
         next_step="run `masterless rooms` to see the error, fix the --rooms file, "
         "restart the nodes one at a time, and open the room again",
-        short=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
+        short_text=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
         short_step="`masterless rooms` shows the error",
-        link="rooms",
+        link_screen="rooms",
     )
 
 
-def _worker_failure_alarm(reports: _Reports) -> Finding | None:
-    names = in_order(name for name, code in reports.items() if code.worker_error)
+def _worker_failure_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    names = sorted_nodes(name for name, code in reports.items() if code.worker_error)
     if not names:
         return None
-    error = printable(reports[names[0]].worker_error)[:ERROR_MAX].rstrip(".")
+    error = escape_unprintable(reports[names[0]].worker_error)[:ERROR_MAX].rstrip(".")
     return build_alarm(
         "application-stopped",
         "room-worker-fails",
@@ -142,16 +142,16 @@ def _worker_failure_alarm(reports: _Reports) -> Finding | None:
         impact=f"User-defined rooms on {joined(names)} reject every call",
         cause=f"the worker process cannot start ({error})",
         next_step=f"repair the --rooms file on {joined(names)}",
-        short=f"The room worker cannot start on {joined(names, SHORT_NAMES_MAX)}",
+        short_text=f"The room worker cannot start on {joined(names, SHORT_NAMES_MAX)}",
         short_step="repair the --rooms file",
-        link="rooms",
+        link_screen="rooms",
     )
 
 
-def _format_example_names(names: list[str], count: int) -> str:
-    """Format a list of names for a message, such as "`a`, `b` and 5 more". `count` is the total
+def _format_example_names(names: list[str], total: int) -> str:
+    """Format a list of names for a message, such as "`a`, `b` and 5 more". `total` is the total
     number of names.
     """
     shown = names[:ROOMS_NAMED_MAX]
-    text = ", ".join(f"`{printable(name)}`" for name in shown)
-    return f"{text} and {count - len(shown):,} more" if count > len(shown) else text
+    text = ", ".join(f"`{escape_unprintable(name)}`" for name in shown)
+    return f"{text} and {total - len(shown):,} more" if total > len(shown) else text

@@ -11,11 +11,12 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.statements import statement
-from tui.status.state.agreement import Agreement, agreement, is_live, sides
-from tui.status.state.coverage import serves
+from tui.status.health.statements import info_finding
+from tui.status.state.agreement import Agreement, is_live, member_agreement, split_sides
+from tui.status.state.coverage import is_serving
 from tui.status.text.event_log import recovery_time_text
 from tui.view.format import Tone, counted, duration, joined
 from tui.view.memo import IdentityCache
@@ -30,7 +31,7 @@ def can_host_rooms(node: NodeView | None, now: int, membership: Agreement) -> bo
     """
     if node is None or node.process in ("gone", "paused") or node.departed:
         return False
-    return is_live(node, now) or (not node.connected and serves(node, membership))
+    return is_live(node, now) or (not node.connected and is_serving(node, membership))
 
 
 def room_host_liveness(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, bool]:
@@ -96,7 +97,9 @@ def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
     """Check that every room runs exactly once. The result is cached, because each frame needs it
     several times.
     """
-    return _CHECK_CACHE.get(view, now, lambda: _check_all_rooms(view, now, agreement(view, now)))
+    return _CHECK_CACHE.get(
+        view, now, lambda: _check_all_rooms(view, now, member_agreement(view, now))
+    )
 
 
 def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> RoomsCheck:
@@ -142,7 +145,9 @@ def _room_down_since_us(view: ClusterView, room: RoomView, alive: dict[NodeId, b
     for instance in room.instances:
         since = max(
             since,
-            instance.since if instance.state != "serving" else _stopped_at(view, instance, alive),
+            instance.since
+            if instance.state != "serving"
+            else _host_stopped_at(view, instance, alive),
         )
         failure_times = [
             r.began for r in view.rooms.recoveries
@@ -152,7 +157,9 @@ def _room_down_since_us(view: ClusterView, room: RoomView, alive: dict[NodeId, b
     return since
 
 
-def _stopped_at(view: ClusterView, instance: RoomInstance, alive: dict[NodeId, bool]) -> int:
+def _host_stopped_at(
+    view: ClusterView, instance: RoomInstance, alive: dict[NodeId, bool]
+) -> TimeUs:
     """Return the time at which the node process that hosted a room instance stopped. Return 0 if
     the process is still running or the time is unknown.
     """
@@ -197,7 +204,7 @@ def describe_room_health(view: ClusterView, now: int) -> list[tuple[Tone, Findin
         statements.append(("bad", _describe_quarantined_rooms(check)))
     if check.duplicated:
         statements.append(_describe_duplicates(view, now, check))
-    recovery = None if sides(view, now) else _latest_recovery(view, now)
+    recovery = None if split_sides(view, now) else _latest_recovery(view, now)
     if recovery is not None and not recovery.ended:
         statements.append(("warn", _describe_recovery_progress(recovery)))
     elif check.waiting and check.waited_us >= WAITS_US:
@@ -214,7 +221,7 @@ def _describe_healthy_rooms(view: ClusterView, now: int) -> list[Finding]:
     check = check_rooms(view, now)
     if not check.total or not check.healthy:
         return []
-    return [statement("rooms-well", f"{counted(check.total, 'room is', 'rooms are')} running")]
+    return [info_finding("rooms-well", f"{counted(check.total, 'room is', 'rooms are')} running")]
 
 
 def _latest_recovery(view: ClusterView, now: int) -> RoomsRecovery | None:
@@ -246,20 +253,20 @@ def _describe_quarantined_rooms(check: RoomsCheck) -> Finding:
     text = short = f"{counted(len(check.failed), 'room is', 'rooms are')} quarantined"
     if len(check.failed) <= NAMED_MAX:
         text = f"{', '.join(check.failed)} {'is' if len(check.failed) == 1 else 'are'} quarantined"
-    return statement("rooms-given-up", text, short)
+    return info_finding("rooms-given-up", text, short)
 
 
 def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tuple[Tone, Finding]:
     count_text = counted(len(check.duplicated), "room")
-    if sides(view, now):
+    if split_sides(view, now):
         text = f"{counted(len(check.duplicated), 'room runs', 'rooms run')} on both sides"
-        return "warn", statement("rooms-run-twice", text, subcode="split")
+        return "warn", info_finding("rooms-run-twice", text, subcode="split")
     if len(check.duplicated) > 1:
-        return "bad", statement("rooms-run-twice", f"{count_text} run twice", subcode="several")
+        return "bad", info_finding("rooms-run-twice", f"{count_text} run twice", subcode="several")
     room = check.duplicated[0]
     short, hosts = f"{room.name} runs twice", [instance.node for instance in room.instances]
     text = f"{short}, on {joined(hosts)}"
-    return "bad", statement("rooms-run-twice", text, short, subcode="one", nodes=hosts)
+    return "bad", info_finding("rooms-run-twice", text, short, subcode="one", nodes=hosts)
 
 
 def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
@@ -267,15 +274,15 @@ def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
     rooms = counted(recovery.rooms, "room")
     if not served:
         text = f"{name}'s {counted(recovery.rooms, 'room is', 'rooms are')} not running"
-        return statement("rooms-recovering", text, subcode="none-running", nodes=[name])
+        return info_finding("rooms-recovering", text, subcode="none-running", nodes=[name])
     text = f"{served:,} of {name}'s {rooms} have restarted"
-    return statement("rooms-recovering", text, subcode="some-running", nodes=[name])
+    return info_finding("rooms-recovering", text, subcode="some-running", nodes=[name])
 
 
 def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
     rooms = counted(recovery.rooms, "room")
     prefix = f"{recovery.node}'s {rooms} restarted after"
-    return statement(
+    return info_finding(
         "rooms-recovered",
         f"{prefix} {recovery_time_text(recovery)}",
         f"{prefix} {duration(recovery.worst_us)}",
@@ -287,4 +294,4 @@ def _describe_down_rooms(check: RoomsCheck) -> tuple[Tone, Finding]:
     subject = counted(len(check.waiting), "room has", "rooms have")
     tone: Tone = "bad" if check.waited_us >= TOO_LONG_US else "warn"
     age = duration(check.waited_us)
-    return tone, statement("rooms-waiting", f"{subject} been down for {age}")
+    return tone, info_finding("rooms-waiting", f"{subject} been down for {age}")

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.statements import statement
+from tui.status.health.statements import info_finding
 from tui.status.state.agreement import Agreement, NodeGroups
 from tui.view.format import StatusLine, joined, with_verb
 from tui.view.model import ClusterView
@@ -37,14 +37,14 @@ class SecretMismatch(Struct, frozen=True):
     """Whether the affected nodes are too few for a quorum, and therefore reject client requests."""
 
     @property
-    def what(self) -> str:
+    def description(self) -> str:
         """A description of the mismatch, without a final period."""
         if self.model is None:
             return f"{joined(self.nodes)} have different secrets"
         return f"{with_verb(self.nodes, 'has', 'have')} a different secret from the other nodes"
 
     @property
-    def step(self) -> str:
+    def suggested_fix(self) -> str:
         if self.model is None:
             return "give all of them the same secret file"
         return f"give {'it' if len(self.nodes) == 1 else 'them'} {self.model}'s secret file"
@@ -56,16 +56,16 @@ class SecretMismatch(Struct, frozen=True):
         effect = f" and {rejects} clients" if self.refuses else ""
         return Finding(
             "split",
-            self.what,
+            self.description,
             nodes=self.nodes,
-            next_step=self.step,
+            next_step=self.suggested_fix,
             subcode="secrets-differ",
-            summary=f"{self.what}{effect}: {self.step}",
-            short=f"{self.what}: {self.step}",
+            summary=f"{self.description}{effect}: {self.suggested_fix}",
+            short=f"{self.description}: {self.suggested_fix}",
         )
 
     @property
-    def clause(self) -> StatusLine:
+    def status_line(self) -> StatusLine:
         """The alarm as a sentence."""
         return StatusLine(f"{self.alarm.summary}.", "bad", self.alarm.short)
 
@@ -81,7 +81,7 @@ def lone_node_secret_mismatch(view: ClusterView, now: int) -> Finding | None:
     if not recent:
         return None
     text = f"{node.name} and {recent[-1].rpartition(':')[0]} have different secrets"
-    return statement("secrets-differ", text, nodes=[node.name])
+    return info_finding("secrets-differ", text, nodes=[node.name])
 
 
 def find_secret_mismatch(
@@ -90,7 +90,7 @@ def find_secret_mismatch(
     """Find the nodes that are cut off from the cluster because they use a different secret. Return
     None if there are no such nodes.
     """
-    groups = membership.network_groups or _groups_of_rejected_restart(view, membership, now)
+    groups = membership.network_groups or _group_by_rejected_secret(view, membership, now)
     if not groups:
         return None
     side_of = {name: side for side in groups for name in side}
@@ -118,7 +118,7 @@ def find_secret_mismatch(
     )
 
 
-def _groups_of_rejected_restart(view: ClusterView, membership: Agreement, now: int) -> NodeGroups:
+def _group_by_rejected_secret(view: ClusterView, membership: Agreement, now: int) -> NodeGroups:
     """Return the nodes that can't rejoin because their packets are rejected, and the other nodes,
     largest group first. Such a node isn't part of a split until it has suspected its peers.
     """

@@ -10,8 +10,8 @@ from typing import Final
 
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
-from tui.status.health.incidents import not_noticed_text, refuses_connections
-from tui.status.health.statements import statement
+from tui.status.health.incidents import refuses_connections, undetected_failure_text
+from tui.status.health.statements import info_finding
 from tui.status.state.agreement import Agreement
 from tui.status.state.system import engine_info
 from tui.view.format import Tone, counted, duration, joined, singular_or_plural, with_verb
@@ -39,7 +39,7 @@ def describe_silent_nodes(
         age = duration(now - min(view.nodes[name].reported_at for name in silent))
         late = f"{singular_or_plural(silent, 'has', 'have')} not reported for {age}"
         text, short, subcode = f"{alive}, but {late}", f"{joined(silent)} {late}", "reports-late"
-    return "warn", statement("node-silent", text, short, subcode=subcode, nodes=silent)
+    return "warn", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
 
 def _describe_silent_external(
@@ -52,7 +52,7 @@ def _describe_silent_external(
     def notice(subcode: str, detail: str = "", short_detail: str = "") -> tuple[Tone, Finding]:
         text = f"{all_alive}; {detail}" if detail else all_alive
         short = f"{all_alive}; {short_detail}" if short_detail else all_alive
-        return "good", statement("node-silent", text, short, subcode=subcode, nodes=silent)
+        return "good", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
     unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
@@ -63,7 +63,7 @@ def _describe_silent_external(
     if refusing := [name for name in silent if refuses_connections(view, name)]:
         text = f"{with_verb(refusing, 'refuses', 'refuse')} connections"
         unnoticed = now - max(view.nodes[name].process_since for name in refusing) < NOTICING_US
-        detail = not_noticed_text(view) if unnoticed and len(refusing) == 1 else ""
+        detail = undetected_failure_text(view) if unnoticed and len(refusing) == 1 else ""
         subcode = "refused-unnoticed" if unnoticed else "refused"
         return _silence_warning(subcode, refusing, text, detail)
     if lost := [name for name in silent if not view.casebook.lives.node(name).reachable]:
@@ -90,7 +90,7 @@ def _silence_warning(
     """Return a warning whose default detail says that the peers consider the nodes alive."""
     peers = singular_or_plural(nodes, "its peers consider it", "their peers consider them")
     text = f"{symptom}; {detail or f'{peers} alive'}"
-    return "warn", statement("node-silent", text, symptom, subcode=subcode, nodes=nodes)
+    return "warn", info_finding("node-silent", text, symptom, subcode=subcode, nodes=nodes)
 
 
 def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
@@ -99,9 +99,9 @@ def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
     A node of an external system is described as disconnected unless it is a master.
     """
     if engine_info(view) is None or view.nodes[name].rule.leads:
-        return statement("lone-node", f"{name} is the only node", nodes=[name])
+        return info_finding("lone-node", f"{name} is the only node", nodes=[name])
     text = f"{name} is not connected to any node"
     if any(finding.code == "was-connected" for finding in view.troubles):
-        return statement("lone-node", text, subcode="was-connected", nodes=[name])
+        return info_finding("lone-node", text, subcode="was-connected", nodes=[name])
     long = f"{text}; its earlier peers, if any, are unknown"
-    return statement("lone-node", long, text, subcode="unconnected", nodes=[name])
+    return info_finding("lone-node", long, text, subcode="unconnected", nodes=[name])

@@ -15,38 +15,49 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
-from tui.status.health.checks import nodes_with_failing_api, nodes_with_minority_table, rings
+from tui.status.health.checks import nodes_with_failing_api, nodes_with_minority_ring, ring_digests
 from tui.status.health.incidents import (
     describe_incident,
     describe_network_split,
     describe_one_way_cuts,
+    describe_request_rate,
     describe_transfers,
-    found_silent,
+    down_since_first_poll,
     has_failed_again,
-    rates_clause,
     refuses_connections,
     split_sides_text,
 )
 from tui.status.health.masters import (
     describe_master_agreement,
+    describe_master_health,
     describe_replica_layout,
-    master_clauses,
 )
 from tui.status.health.secrets import lone_node_secret_mismatch
 from tui.status.health.silent_nodes import describe_lone_node, describe_silent_nodes
-from tui.status.health.statements import hints_waiting, present, restate, statement
-from tui.status.state.agreement import Agreement, NodeGroups, is_live, is_node_monitored, sides
+from tui.status.health.statements import (
+    drop_none,
+    info_finding,
+    pending_hints_finding,
+    reword_alarm,
+)
+from tui.status.state.agreement import (
+    Agreement,
+    NodeGroups,
+    is_live,
+    is_node_monitored,
+    split_sides,
+)
 from tui.status.state.coverage import (
     ReplicaShortfall,
     common_ring,
-    serves,
-    without_replica,
+    is_serving,
+    masters_without_replica,
     worst_replica_shortfall,
 )
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import is_adapter_detached
 from tui.status.state.placement import ring_health
-from tui.status.state.system import engine_info, nodes_not_replicating, word_for_dead
+from tui.status.state.system import dead_node_label, engine_info, nodes_not_replicating
 from tui.status.text.event_log import fault_text, member_status_text
 from tui.status.text.external_systems import recent_starts_text
 from tui.status.text.incident_summary import incident_state_label
@@ -55,9 +66,9 @@ from tui.view.format import (
     capitalized,
     counted,
     duration,
+    format_ring_share,
+    join_spaced,
     joined,
-    listed,
-    share_of_keys,
     with_verb,
 )
 from tui.view.model import LAB, ClusterView, NodeView
@@ -91,7 +102,7 @@ class VerdictContext(NamedTuple):
     """Nodes that their peers have marked as dead or removed, or whose process has exited."""
     alarms: list[Finding]
 
-    def alarm(self, subcode: str) -> Finding | None:
+    def find_alarm(self, subcode: str) -> Finding | None:
         """Return the alarm with this subcode, if one of the common health checks raised it."""
         own = (finding for finding in self.alarms if finding not in self.view.troubles)
         return next((finding for finding in own if finding.subcode == subcode), None)
@@ -102,21 +113,25 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
     view, now = context.view, context.now
     if is_adapter_detached(view):  # The adapter's finding explains why.
         return "warn", []
-    if no_reports := context.alarm("no-reports"):
+    if no_reports := context.find_alarm("no-reports"):
         return _describe_no_reports(context, no_reports)
-    if unconnected := context.alarm("no-peers"):
+    if unconnected := context.find_alarm("no-peers"):
         return "warn", [unconnected]
-    if secret := context.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
+    if secret := context.find_alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
     unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
     if not unlinked and (forming := describe_startup(context)):
-        late = describe_absent(context)
-        return ("warn", present(late, describe_replicas(context))) if late else ("plain", [forming])
-    master_result = master_clauses(view, now, context.membership)
+        late = describe_absent_nodes(context)
+        return (
+            ("warn", drop_none(late, describe_replicas(context))) if late else ("plain", [forming])
+        )
+    master_result = describe_master_health(view, now, context.membership)
     if master_result is not None:
         tone, clauses = master_result
-        return tone, present(*clauses, describe_replicas(context), rates_clause(view, now))
-    split = sides(view, now) or _one_sided_split(context.membership)
+        return tone, drop_none(
+            *clauses, describe_replicas(context), describe_request_rate(view, now)
+        )
+    split = split_sides(view, now) or _asymmetric_split_groups(context.membership)
     if split:
         return "bad", describe_network_split(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
@@ -128,7 +143,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         for i in open_incidents
     ):
         text = f"{counted(len(context.membership.observers), 'node is', 'nodes are')} reachable"
-        return "warn", [statement("nodes-answering", text)]
+        return "warn", [info_finding("nodes-answering", text)]
     # A node's own failure comes before a split that isn't detected yet, or that is healed.
     open_incidents = [i for i in open_incidents if not i.sides] or open_incidents
     if len(open_incidents) > 1:
@@ -139,12 +154,12 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         )
         if _has_keys_at_risk(context):
             tone = "bad"
-        clauses = present(describe_one_way_cuts(view), *clauses)
-        return tone, _add_replica_statement(context, clauses)
+        clauses = drop_none(describe_one_way_cuts(view), *clauses)
+        return tone, _add_replica_finding(context, clauses)
     return _describe_steady_state(context)
 
 
-def _one_sided_split(membership: Agreement) -> NodeGroups:
+def _asymmetric_split_groups(membership: Agreement) -> NodeGroups:
     """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
     none.
 
@@ -152,7 +167,7 @@ def _one_sided_split(membership: Agreement) -> NodeGroups:
     """
     alone = [side[0] for side in membership.network_groups if len(side) == 1]
     suspected = (name for name in alone if name in membership.suspicions)
-    dead = any(membership.state(name) is MemberState.DEAD for name in suspected)
+    dead = any(membership.majority_state(name) is MemberState.DEAD for name in suspected)
     return membership.network_groups if dead else ()
 
 
@@ -164,16 +179,16 @@ def _describe_no_reports(context: VerdictContext, alarm: Finding) -> tuple[Tone,
     nodes = context.view.nodes.values()
     if not nodes:
         text = "No node has reported yet"
-        return "plain", [restate(alarm, text, text)]
+        return "plain", [reword_alarm(alarm, text, text)]
     newest = max((n.reported_at for n in nodes), default=0)
     starting = sum(1 for n in nodes if n.process == "starting" or n.process == "running")
     if not newest:
         count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
         state = "starting" if starting else "known, but no report has arrived"
-        return "plain", [restate(alarm, f"{count} {state}", f"{count} {state}")]
+        return "plain", [reword_alarm(alarm, f"{count} {state}", f"{count} {state}")]
     age = duration(context.now - newest)
     text = f"No node is reporting; the last report is {age} old"
-    return "bad", [restate(alarm, text, f"No node has reported for {age}")]
+    return "bad", [reword_alarm(alarm, text, f"No node has reported for {age}")]
 
 
 def describe_startup(context: VerdictContext) -> Finding | None:
@@ -200,7 +215,9 @@ def describe_startup(context: VerdictContext) -> Finding | None:
         if is_live(n, now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
-    rings_agree = len(rings(view, membership)) <= 1 or nodes_with_minority_table(view, membership)
+    rings_agree = len(ring_digests(view, membership)) <= 1 or nodes_with_minority_ring(
+        view, membership
+    )
     # The founders have no data to copy, but they serve a partition only after its transfer.
     is_setting_up = (
         engine_info(view) is None
@@ -210,7 +227,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
         and not any(n.waiting_on or n.refused_at for n in nodes)
         and not any(t.keys or t.state == "cancelled" for n in nodes for t in n.transfers.values())
     )
-    complete = len(met) == len(nodes) and membership.all and rings_agree
+    complete = len(met) == len(nodes) and membership.all_agree and rings_agree
     complete = complete and not is_setting_up
     if complete or now - first > FRESH_US:
         return None
@@ -226,29 +243,31 @@ def _describe_join_progress(
     if not connected:
         text = f"{len(nodes)} nodes are up and discovering each other"
         text = text if len(nodes) > 1 else "1 node is up"
-        return statement("nodes-starting", text, subcode="searching")
+        return info_finding("nodes-starting", text, subcode="searching")
     joined_text = f"{len(nodes)} nodes have joined"
     if len(connected) < len(nodes):
         missing = [n.name for n in nodes if n not in connected]
         short = f"{len(connected)} of {joined_text}"
         text = f"{short}; the cluster is waiting for {joined(missing)}"
-        return statement("nodes-starting", text, short, subcode="joining", nodes=missing)
+        return info_finding("nodes-starting", text, short, subcode="joining", nodes=missing)
     if any(peer.name != n.name and peer.name not in n.beliefs for n in connected for peer in nodes):
-        text = f"{joined_text}; every member is known to {context.membership.agreeing} of them"
-        return statement("nodes-starting", text, joined_text, subcode="meeting")
-    if not context.membership.all:
+        text = (
+            f"{joined_text}; every member is known to {context.membership.agreeing_count} of them"
+        )
+        return info_finding("nodes-starting", text, joined_text, subcode="meeting")
+    if not context.membership.all_agree:
         return None
     if len(nodes) == 1:
         text = short = "1 node is creating its ring"
-    elif len(rings(context.view, context.membership)) == 1:
+    elif len(ring_digests(context.view, context.membership)) == 1:
         text = short = f"{joined_text} and are setting up their replicas"
     else:
         text = f"{joined_text} and are converging on one ring"
         short = f"{len(nodes)} nodes are converging on one ring"
-    return statement("nodes-starting", text, short, subcode="settling")
+    return info_finding("nodes-starting", text, short, subcode="settling")
 
 
-def describe_absent(context: VerdictContext) -> Finding | None:
+def describe_absent_nodes(context: VerdictContext) -> Finding | None:
     """Return a message about nodes that didn't come back when the cluster was restarted. It appears
     only after the other nodes have joined.
     """
@@ -257,14 +276,14 @@ def describe_absent(context: VerdictContext) -> Finding | None:
     missing = [
         n.name for n in known
         if not is_live(n, context.now) and n.process not in ("starting", "running")
-        and context.membership.state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
+        and context.membership.majority_state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
     ]  # fmt: skip
     if not missing or context.now - first < COMING_US:
         return None
     count = len(context.membership.observers)
     short = f"{with_verb(missing, 'has', 'have')} not rejoined"
     text = f"{short}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up"
-    return statement("nodes-not-back", text, short, nodes=missing)
+    return info_finding("nodes-not-back", text, short, nodes=missing)
 
 
 def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]]:
@@ -276,39 +295,41 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
     silent = [
         n.name for n in view.nodes.values()
-        if not is_live(n, now) and membership.state(n.name) is MemberState.ALIVE
+        if not is_live(n, now) and membership.majority_state(n.name) is MemberState.ALIVE
         and is_node_monitored(view, n.name)
     ]  # fmt: skip
-    owners, rates = describe_replicas(context), rates_clause(context.view, context.now)
+    owners, rates = describe_replicas(context), describe_request_rate(context.view, context.now)
     filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
-    if not membership.all:
-        return "warn", present(*_describe_disagreement(context), owners, rates)
-    if failing := context.alarm("http-fails"):
-        return "bad", present(_with_available_nodes(context, failing), owners, rates)
+    if not membership.all_agree:
+        return "warn", drop_none(*_describe_disagreement(context), owners, rates)
+    if failing := context.find_alarm("http-fails"):
+        return "bad", drop_none(_append_available_nodes(context, failing), owners, rates)
     agree = _describe_agreement(context)
     cut = _describe_link_fault(context)
     if cut:
-        return "warn", present(cut, agree, owners, rates)
+        return "warn", drop_none(cut, agree, owners, rates)
     if filling and not any(refuses_connections(view, name) for name in silent):
         clause = describe_transfers(filling)
-        return "warn", present(agree, clause, None if _all_owners_serve(context) else owners, rates)
+        return "warn", drop_none(
+            agree, clause, None if _all_owners_serve(context) else owners, rates
+        )
     if silent:
         tone, clause = describe_silent_nodes(view, now, membership, silent)
-        return tone, present(clause, owners, rates)
+        return tone, drop_none(clause, owners, rates)
     if stopped := _unsampled_stopped_nodes(context):
         text = f"{with_verb(stopped, 'has', 'have')} stopped"
         long = f"{text}, and no sampled node has noticed yet"
-        clause = statement("node-silent", long, text, subcode="unsampled", nodes=stopped)
-        return "warn", present(clause, owners, rates)
+        clause = info_finding("node-silent", long, text, subcode="unsampled", nodes=stopped)
+        return "warn", drop_none(clause, owners, rates)
     if last is not None and _is_latest_cluster_change(context, last):
         _, clauses = describe_incident(
             view, now, membership, _choose_incident_to_report(view, last), context.gone
         )
-        return "good", present(*clauses, owners, rates)
-    lacking = lacking_replicas(context)
+        return "good", drop_none(*clauses, owners, rates)
+    lacking = replica_shortfall(context)
     missing = lacking.wanted - lacking.have if lacking is not None else 0
     tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
-    return tone, present(agree, owners, rates)
+    return tone, drop_none(agree, owners, rates)
 
 
 def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
@@ -316,16 +337,16 @@ def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
     return [
         name for name, node in context.view.nodes.items()
         if node.process in ("gone", "paused") and not is_node_monitored(context.view, name)
-        and context.membership.state(name) is MemberState.ALIVE
+        and context.membership.majority_state(name) is MemberState.ALIVE
     ]  # fmt: skip
 
 
-def _is_latest_cluster_change(context: VerdictContext, last: Incident) -> bool:
+def _is_latest_cluster_change(context: VerdictContext, incident: Incident) -> bool:
     """Return whether an incident ended recently and no membership change has happened since."""
-    if not last.ended or not 0 <= context.now - last.ended < RECOVERED_US:
+    if not incident.ended or not 0 <= context.now - incident.ended < RECOVERED_US:
         return False
     live = [context.view.nodes[name] for name in context.membership.observers]
-    return all(b.since <= last.ended for n in live for b in n.beliefs.values())
+    return all(b.since <= incident.ended for n in live for b in n.beliefs.values())
 
 
 def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
@@ -347,7 +368,7 @@ def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
     )
 
 
-def _with_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
+def _append_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
     """Add advice to the alarm about failing HTTP APIs. The advice names the nodes that clients can
     use instead.
     """
@@ -355,10 +376,10 @@ def _with_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
     if not rest:
         return alarm
     others = f"{with_verb(rest, 'is', 'are')} available"
-    return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
+    return reword_alarm(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
-def _recently_started(context: VerdictContext) -> list[NodeId]:
+def _recently_started_nodes(context: VerdictContext) -> list[NodeId]:
     """Return the nodes that recently joined a running cluster, or that restarted before their
     absence was detected.
     """
@@ -377,10 +398,12 @@ def _recently_started(context: VerdictContext) -> list[NodeId]:
 def _describe_agreement(context: VerdictContext) -> Finding:
     view, now, membership = context.view, context.now, context.membership
     live = len(membership.observers)
-    away = {n: membership.state(n) for n, node in view.nodes.items() if not is_live(node, now)}
+    away = {
+        n: membership.majority_state(n) for n, node in view.nodes.items() if not is_live(node, now)
+    }
     removed = [name for name, state in away.items() if state is MemberState.REMOVED]
     left = [name for name, state in away.items() if state is MemberState.LEFT]
-    left = [name for name in left if _opinion_changed_recently(context, name)]
+    left = [name for name in left if _state_changed_recently(context, name)]
     if live == 1 and len(view.nodes) == 1:
         return describe_lone_node(view, membership.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
@@ -390,11 +413,13 @@ def _describe_agreement(context: VerdictContext) -> Finding:
         nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes are running"
 
     def after(change: str, subcode: str, names: list[NodeId]) -> Finding:
-        return statement("nodes-agree", change, detail=f"and {nodes}", subcode=subcode, nodes=names)
+        return info_finding(
+            "nodes-agree", change, detail=f"and {nodes}", subcode=subcode, nodes=names
+        )
 
     if left:
         return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
-    new = _recently_started(context)
+    new = _recently_started_nodes(context)
     external = engine_info(view) is not None
     if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
@@ -404,11 +429,13 @@ def _describe_agreement(context: VerdictContext) -> Finding:
         text = f"{with_verb(removed, 'was', 'were')} removed from the ring"
         return after(text, "node-removed", removed)
     if architecture_of(view) != "masterless":
-        return describe_master_agreement(view, now, membership) or statement("nodes-agree", nodes)
-    return statement("nodes-agree", nodes)
+        return describe_master_agreement(view, now, membership) or info_finding(
+            "nodes-agree", nodes
+        )
+    return info_finding("nodes-agree", nodes)
 
 
-def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:
+def _state_changed_recently(context: VerdictContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
     beliefs = [n.beliefs[name] for n in context.view.nodes.values() if name in n.beliefs]
     return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
@@ -417,7 +444,9 @@ def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:
 def _all_owners_serve(context: VerdictContext) -> bool:
     """Return whether every member of the ring that is present in the cluster view is serving."""
     nodes, ring = context.view.nodes, common_ring(context.view.nodes, context.now)
-    return not ring or all(serves(nodes[n], context.membership) for n in ring.members if n in nodes)
+    return not ring or all(
+        is_serving(nodes[n], context.membership) for n in ring.members if n in nodes
+    )
 
 
 def _describe_link_fault(context: VerdictContext) -> Finding | None:
@@ -431,13 +460,13 @@ def _describe_link_fault(context: VerdictContext) -> Finding | None:
     age = duration(context.now - fault.at)
     if fault.kind == "partition":
         side = [name for name in context.view.nodes if name not in fault.peers]
-        text = f"{listed(side)} cannot reach {listed(fault.peers)}"
+        text = f"{join_spaced(side)} cannot reach {join_spaced(fault.peers)}"
     elif {f.subject for f in faults if f.kind == "loss"} >= context.view.nodes.keys():
         text = "Packets are being lost between all nodes"
     else:
         text = fault_text(fault.kind, fault.subject, fault.peers)
     long = f"{text} ({age}); no node is suspected yet"
-    return statement("links-cut", long, text, subcode=fault.kind)
+    return info_finding("links-cut", long, text, subcode=fault.kind)
 
 
 def _describe_disagreement(context: VerdictContext) -> list[Finding]:
@@ -446,8 +475,8 @@ def _describe_disagreement(context: VerdictContext) -> list[Finding]:
     disputed = (each for each in membership.subjects.values() if each.since)
     subject = max(disputed, key=lambda each: (len(each.late), each.since), default=None)
     live = len(membership.observers)
-    agreeing = statement(
-        "views-agreeing", f"{membership.agreeing} of {live} membership views agree"
+    agreeing = info_finding(
+        "views-agreeing", f"{membership.agreeing_count} of {live} membership views agree"
     )
     if subject is None or subject.newest is None:
         return [agreeing]
@@ -455,33 +484,33 @@ def _describe_disagreement(context: VerdictContext) -> list[Finding]:
     change = member_status_text(subject.name, subject.newest.state)
     late = f"{with_verb(subject.late, 'has', 'have')} not learned that {change}"
     nodes = [*subject.late, subject.name]
-    return [agreeing, statement("news-spreading", f"{late} ({age})", late, nodes=nodes)]
+    return [agreeing, info_finding("news-spreading", f"{late} ({age})", late, nodes=nodes)]
 
 
 # --- effect on the data --------------------------------------------------------------------------
 
 
-def lacking_replicas(context: VerdictContext) -> ReplicaShortfall | None:
+def replica_shortfall(context: VerdictContext) -> ReplicaShortfall | None:
     return worst_replica_shortfall(context.view.nodes, context.membership, context.now)
 
 
 def _has_keys_at_risk(context: VerdictContext) -> bool:
     """Return whether some replicated keys have at most one available replica."""
-    lacking = lacking_replicas(context)
+    lacking = replica_shortfall(context)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
 
-def _add_replica_statement(context: VerdictContext, statements: list[Finding]) -> list[Finding]:
+def _add_replica_finding(context: VerdictContext, findings: list[Finding]) -> list[Finding]:
     """Insert the message about available replicas into the list of status messages.
 
     The message comes first if keys are at risk. Otherwise it precedes the message about pending
     hints.
     """
     if _has_keys_at_risk(context):
-        return present(describe_replicas(context), *statements)
-    hints = [finding for finding in statements if finding.code == "hints-waiting"]
-    others = [finding for finding in statements if finding not in hints]
-    return present(*others, describe_replicas(context), *hints)
+        return drop_none(describe_replicas(context), *findings)
+    hints = [finding for finding in findings if finding.code == "hints-waiting"]
+    others = [finding for finding in findings if finding not in hints]
+    return drop_none(*others, describe_replicas(context), *hints)
 
 
 def describe_replicas(context: VerdictContext) -> Finding | None:
@@ -492,23 +521,23 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     ring = common_ring(view.nodes, context.now)
     if not context.counts or ring is None:
         return None
-    lacking = lacking_replicas(context)
+    lacking = replica_shortfall(context)
     divided = ring_health(view, ring, membership).divided if membership.network_groups else 0
     is_healed = any(i.sides and not i.ended and i.stage("back").began for i in view.incidents)
     if divided and not context.gone and not is_healed:
-        text = f"The split divides {share_of_keys(ring, divided)}"
-        return statement("replicas-reduced", text, subcode="divided")
+        text = f"The split divides {format_ring_share(ring, divided)}"
+        return info_finding("replicas-reduced", text, subcode="divided")
     if lacking is None:
         return _describe_full_replication(ring)
     count, least, wanted = lacking
     if least and _is_rebalancing(context):
         return describe_transfers([view.nodes[name] for name in membership.observers])
     noun = "node" if ring.led else "replica"  # "Replica" would exclude a partition's master.
-    share = share_of_keys(ring, count)
+    share = format_ring_share(ring, count)
     is_single = count == 1 and not ring.slots
     if least == 0:
         text = f"{capitalized(share)} {'lacks' if is_single else 'lack'} a reachable {noun}"
-        return statement("replicas-reduced", text, subcode="none-left")
+        return info_finding("replicas-reduced", text, subcode="none-left")
     one_missing = least == wanted - 1
     if one_missing and count == ring.partitions:
         text = f"Every key still has {least} of {wanted} {noun}s"
@@ -516,7 +545,7 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
         text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {noun}s"
         text += "" if one_missing else " left"
     short = f"Writes still succeed with {least} of {wanted} replicas"
-    return statement(
+    return info_finding(
         "replicas-reduced",
         text,
         short if _writes_succeed(context, least) else "",
@@ -539,29 +568,29 @@ def _describe_full_replication(ring: RingTable) -> Finding:
     """Return the status message for a ring whose replicas are all available."""
     sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
     if sizes == [1]:
-        return statement(
+        return info_finding(
             "replicas-available", "Every key is stored on a single node", subcode="one-owner"
         )
-    if alone := without_replica(ring):
+    if alone := masters_without_replica(ring):
         short = f"{with_verb(alone, 'has', 'have')} no replica"
         text = f"Every key has a master; {short}"
-        return statement("replicas-available", text, short, subcode="no-replica", nodes=alone)
+        return info_finding("replicas-available", text, short, subcode="no-replica", nodes=alone)
     most = sizes[-1]
     if ring.led:
         count = f"{sizes[0]} to {most}" if len(sizes) > 1 else most
-        return statement("replicas-available", f"Every key is replicated on {count} nodes")
+        return info_finding("replicas-available", f"Every key is replicated on {count} nodes")
     short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
-    return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
+    return info_finding("replicas-available", f"Every key has {most} of {most} replicas", short)
 
 
-def _writes_succeed(context: VerdictContext, replicas: int) -> bool:
+def _writes_succeed(context: VerdictContext, live_replicas: int) -> bool:
     """Return whether writes are known to work with this number of replicas. The replicas must form
     a quorum, and the workload's latest writes must all have succeeded.
     """
     view, load = context.view, context.view.load
     quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
     measured = load is not None and load.successes > 0 and not view.load_failed
-    return measured and 0 < quorum <= replicas and not context.membership.network_groups
+    return measured and 0 < quorum <= live_replicas and not context.membership.network_groups
 
 
 # --- several incidents at once -------------------------------------------------------------------
@@ -586,12 +615,12 @@ def _describe_several_incidents(
     for incident in incidents:
         state = "down again" if incident.subject in down_again else incident_state_label(incident)
         if state == "dead":
-            state = word_for_dead(view.nodes.get(incident.subject))
+            state = dead_node_label(view.nodes.get(incident.subject))
         by_state.setdefault(state, []).append(incident.subject)
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
     )
-    unseen = [i.subject for i in away if found_silent(view, i)]
+    unseen = [i.subject for i in away if down_since_first_poll(view, i)]
     returned = _describe_rejoins(now, [i for i in incidents if i not in away])
     text = f"{_describe_downtimes(now, away, down_again, unseen)}{returned and f'; {returned}'}"
     core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
@@ -605,14 +634,14 @@ def _describe_several_incidents(
     elif membership.network_groups and all(i.subject in membership.observers for i in away):
         short, subcode = split_sides_text(membership.network_groups), "split"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    lacking = lacking_replicas(context)
+    lacking = replica_shortfall(context)
     fewest_replicas = lacking.have if lacking is not None else len(context.counts) - 1
     tone: Tone = "bad" if fewest_replicas <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]
-    first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
+    first = info_finding("several-failed", core, short, subcode=subcode, nodes=subjects)
     hints = sum(h.count for name in membership.observers for h in view.nodes[name].hints)
-    clauses = present(replace(first, summary=text), hints_waiting(hints))
-    return tone, _add_replica_statement(context, clauses)
+    clauses = drop_none(replace(first, summary=text), pending_hints_finding(hints))
+    return tone, _add_replica_finding(context, clauses)
 
 
 def _describe_downtimes(

@@ -15,7 +15,7 @@ REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layou
 """Codes of the statement about how many replicas are available."""
 
 
-def statement(
+def info_finding(
     code: StatementCode,
     text: str,
     short: str = "",
@@ -42,11 +42,11 @@ def statement(
     )
 
 
-def restate(alarm: Finding, summary: str, short: str) -> Finding:
+def reword_alarm(alarm: Finding, summary: str, short_summary: str) -> Finding:
     """Return a copy of an alarm with different display text. `summary` is used in a wide status
-    line, and `short` in a narrow one.
+    line, and `short_summary` in a narrow one.
     """
-    return replace(alarm, summary=summary, short=short)
+    return replace(alarm, summary=summary, short=short_summary)
 
 
 def finding_key(finding: Finding) -> tuple[object, ...]:
@@ -56,12 +56,12 @@ def finding_key(finding: Finding) -> tuple[object, ...]:
     return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
 
 
-def is_plain_agreement(finding: Finding) -> bool:
+def only_says_nodes_agree(finding: Finding) -> bool:
     """Return whether a finding says only that the nodes agree on membership."""
     return (finding.code, finding.subcode) == ("nodes-agree", "")
 
 
-def present(*candidates: Finding | None) -> list[Finding]:
+def drop_none(*candidates: Finding | None) -> list[Finding]:
     """Return the candidates that are not None."""
     return [candidate for candidate in candidates if candidate is not None]
 
@@ -80,9 +80,9 @@ def short_text(finding: Finding) -> str:
     return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
 
 
-def hints_waiting(count: int, target: NodeId | None = None) -> Finding | None:
+def pending_hints_finding(count: int, target: NodeId | None = None) -> Finding | None:
     """Return a message about undelivered hints, or None if there are none."""
     if not count:
         return None
     text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"
-    return statement("hints-waiting", text, nodes=[target] if target else [])
+    return info_finding("hints-waiting", text, nodes=[target] if target else [])

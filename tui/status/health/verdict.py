@@ -20,14 +20,14 @@ from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess_health
 from tui.status.health.statements import (
     REPLICA_CODES,
-    is_plain_agreement,
+    info_finding,
     long_text,
+    only_says_nodes_agree,
     short_text,
-    statement,
 )
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import describe_within_width, mid_sentence
+from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
 from tui.view.format import NAME, FindingSpan, StatusLine, duration, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -73,7 +73,7 @@ _ROOM_NEWS: Final = (
 )  # fmt: skip
 
 
-class _Part(NamedTuple):
+class _Sentence(NamedTuple):
     """A finding and the text that represents it in the status line."""
 
     finding: Finding
@@ -84,7 +84,7 @@ class _Part(NamedTuple):
     """Further nodes that the finding can name. An adapter's cause can name any member."""
 
     @property
-    def named(self) -> set[NodeId]:
+    def mentioned_nodes(self) -> set[NodeId]:
         """The finding's nodes that the text mentions by name. A long list of nodes appears only as
         a count.
         """
@@ -92,7 +92,7 @@ class _Part(NamedTuple):
         return nodes.intersection(NAME.findall(self.text)) if nodes else nodes
 
 
-class _Format(NamedTuple):
+class _LineFormat(NamedTuple):
     """The punctuation and the width limit for one format of the status line."""
 
     separator: str
@@ -102,16 +102,16 @@ class _Format(NamedTuple):
     figures: int | None = None
     """Maximum count of numbers in the line, or None for no limit."""
 
-    def fits(self, parts: Iterable[_Part]) -> bool:
+    def fits_in_line(self, parts: Iterable[_Sentence]) -> bool:
         text = self.join(parts)
         if text_width(text) > self.width:
             return False
         return self.figures is None or len(FIGURE.findall(text)) <= self.figures
 
-    def join(self, parts: Iterable[_Part]) -> str:
+    def join(self, parts: Iterable[_Sentence]) -> str:
         return self.separator.join(part.text for part in parts)
 
-    def spans(self, parts: Iterable[_Part]) -> tuple[FindingSpan, ...]:
+    def finding_spans(self, parts: Iterable[_Sentence]) -> tuple[FindingSpan, ...]:
         spans: list[FindingSpan] = []
         start = 0
         for part in parts:
@@ -122,8 +122,8 @@ class _Format(NamedTuple):
 
 _STATES: Final = ("node-dead", "node-failed", "node-silent")
 """Codes of the statements that only give the state of some nodes."""
-_WIDE: Final = _Format(" ", ".", TEXT_MAX, brief=False)
-_NARROW: Final = _Format(" · ", "", SHORT_MAX, brief=True)
+_WIDE: Final = _LineFormat(" ", ".", TEXT_MAX, brief=False)
+_NARROW: Final = _LineFormat(" · ", "", SHORT_MAX, brief=True)
 _VERDICTS: Final = IdentityCache[StatusLine](8)
 
 
@@ -134,32 +134,39 @@ def verdict(view: ClusterView, now: int) -> StatusLine:
     return _VERDICTS.get(view, now, lambda: _build_status_line(view, now))
 
 
-def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True) -> StatusLine:
+def brief_verdict(
+    view: ClusterView, now: int, width: int, *, show_rates: bool = True
+) -> StatusLine:
     """Return the health summary for the dashboard: short sentences with few numbers, most important
     first.
 
-    If `rates` is true, the summary of a healthy cluster ends with its request rate and latency.
+    If `show_rates` is true, the summary of a healthy cluster ends with its request rate and latency.
     """
     assessment = assess_health(view, now)
-    form = _Format(" ", ".", width, brief=True, figures=FIGURES_MAX)
+    form = _LineFormat(" ", ".", width, brief=True, figures=FIGURES_MAX)
     first, *others = _dashboard_findings(assessment)
     if traits_of(view.nodes).complete_findings and first in view.troubles:
         others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
-    parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
+    parts = [
+        _lead_sentence(view, now, first, form),
+        *(_format_finding(view, now, f, form) for f in others),
+    ]
     after_first = replace(assessment, lead=max(1, assessment.lead))
-    parts = _fit(parts, after_first, form, assessment.unexplained)
-    parts = _with_failed_names(view, now, assessment, parts, form)
+    parts = _fit_and_mention_down_nodes(parts, after_first, form, assessment.unexplained)
+    parts = _mention_failed_nodes(view, now, assessment, parts, form)
     extra = [
-        part if part.finding.alarm else _render(view, now, part.finding, form)
-        for part in _extra_summary_parts(view, now, assessment, parts)
+        part if part.finding.alarm else _format_finding(view, now, part.finding, form)
+        for part in _extra_summary_sentences(view, now, assessment, parts)
         if part.finding.code not in _OMITTED
         # A starting cluster doesn't serve its keys yet, which is no news.
         and (assessment.tone, part.finding.code) != ("plain", "too-few-owners")
     ]
-    if rates and assessment.tone == "good":
-        extra += [_render(view, now, f, form) for f in assessment.line if f.code == "client-rates"]
-    parts = _fill([*parts, *extra], form)
-    return StatusLine(form.join(parts), assessment.tone, spans=form.spans(parts))
+    if show_rates and assessment.tone == "good":
+        extra += [
+            _format_finding(view, now, f, form) for f in assessment.line if f.code == "client-rates"
+        ]
+    parts = _take_fitting([*parts, *extra], form)
+    return StatusLine(form.join(parts), assessment.tone, spans=form.finding_spans(parts))
 
 
 def _dashboard_findings(assessment: Assessment) -> list[Finding]:
@@ -170,29 +177,31 @@ def _dashboard_findings(assessment: Assessment) -> list[Finding]:
     if line and line[0].code == "nodes-serve":
         line.sort(key=lambda finding: finding.code not in _NEWS)
     if assessment.tone != "good":
-        routine = [f for f in line if f.code == "nodes-serve" or is_plain_agreement(f)]
+        routine = [f for f in line if f.code == "nodes-serve" or only_says_nodes_agree(f)]
         line = [finding for finding in line if finding not in routine] or line
         line.sort(key=lambda finding: finding.code in _LAST)
     return line or [assessment.line[0]]
 
 
-def _with_failed_names(
-    view: ClusterView, now: int, assessment: Assessment, parts: list[_Part], form: _Format
-) -> list[_Part]:
+def _mention_failed_nodes(
+    view: ClusterView, now: int, assessment: Assessment, parts: list[_Sentence], form: _LineFormat
+) -> list[_Sentence]:
     """Return the parts of a status line that names a failed node. If there was no room for the
     name, the leading message is shortened, or follows the name.
     """
-    first, observers = parts[0].finding, agreement(view, now).observers
+    first, observers = parts[0].finding, member_agreement(view, now).observers
     silent = [n for n in first.nodes if first.alarm and n in view.nodes and n not in observers]
     names = assessment.gone or silent
-    if not 0 < len(names) <= SHORT_NAMES_MAX or any(part.named & {*names} for part in parts):
+    if not 0 < len(names) <= SHORT_NAMES_MAX or any(
+        part.mentioned_nodes & {*names} for part in parts
+    ):
         return parts
-    state = _absence(assessment, names) if assessment.gone else "silent"
+    state = _down_or_cut_off_label(assessment, names) if assessment.gone else "silent"
     text = f"{with_verb(names, 'is', 'are')} {state}"
-    reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
+    reminder = _Sentence(info_finding("still-gone", text, nodes=names), f"{text}{form.end}")
     room = form.width - text_width(reminder.text) - len(form.separator)
-    main = _main_part(view, now, first, form._replace(width=room))
-    if main.named & {*names} and text_width(main.text) <= form.width:
+    main = _lead_sentence(view, now, first, form._replace(width=room))
+    if main.mentioned_nodes & {*names} and text_width(main.text) <= form.width:
         return [main]
     is_outage_first = first.code in _OUTAGES and form.width < NAME_FIRST_MIN
     return (
@@ -200,27 +209,27 @@ def _with_failed_names(
     )
 
 
-def _absence(assessment: Assessment, names: Sequence[NodeId]) -> str:
+def _down_or_cut_off_label(assessment: Assessment, names: Sequence[NodeId]) -> str:
     """Return the state of absent nodes. A node that still sends reports isn't down."""
     states = {"cut off" if name in assessment.cut_off else "down" for name in names}
     return " or ".join(sorted(states, reverse=True))
 
 
-def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
+def _lead_sentence(view: ClusterView, now: int, finding: Finding, form: _LineFormat) -> _Sentence:
     """Format the leading message of the status line, using the longest wording that fits."""
     is_short = finding.code in _ALWAYS_SHORT or finding.subcode == "tolerant"
     forms = [] if is_short else [form._replace(brief=False)]
-    parts = [_render(view, now, finding, variant) for variant in (*forms, form)]
+    parts = [_format_finding(view, now, finding, variant) for variant in (*forms, form)]
     texts = filter(None, (finding.short, finding.impact))
-    bare = [_Part(finding, f"{text}{form.end}", complete=False) for text in texts]
+    bare = [_Sentence(finding, f"{text}{form.end}", complete=False) for text in texts]
     fitting = (part for part in (*parts, *bare) if text_width(part.text) <= form.width)
-    return next((part for part in parts if form.fits([part])), next(fitting, parts[-1]))
+    return next((part for part in parts if form.fits_in_line([part])), next(fitting, parts[-1]))
 
 
 def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     assessment = assess_health(view, now)
-    wide, narrow = (_line(view, now, assessment, form) for form in (_WIDE, _NARROW))
-    rest = _extra_summary_parts(view, now, assessment, wide)
+    wide, narrow = (_layout_status_line(view, now, assessment, form) for form in (_WIDE, _NARROW))
+    rest = _extra_summary_sentences(view, now, assessment, wide)
     while rest and len(_WIDE.join([*wide, rest[0]])) <= TEXT_MAX:
         wide.append(rest.pop(0))
     return StatusLine(
@@ -228,8 +237,8 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
         assessment.tone,
         _NARROW.join(narrow),
         _WIDE.join(rest),
-        _WIDE.spans([*wide, *rest]),
-        _NARROW.spans(narrow),
+        _WIDE.finding_spans([*wide, *rest]),
+        _NARROW.finding_spans(narrow),
     )
 
 
@@ -242,50 +251,58 @@ def age_text(view: ClusterView, now: int, finding: Finding) -> str:
     return duration(now - finding.since) if is_old and not is_undated else ""
 
 
-def _render(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
+def _format_finding(view: ClusterView, now: int, finding: Finding, form: _LineFormat) -> _Sentence:
     """Format one message for the status line. A message from an external system's adapter also
     shows its age, and is shortened to fit the line.
     """
     if finding not in view.troubles:
-        return _Part(
+        return _Sentence(
             finding, f"{short_text(finding) if form.brief else long_text(finding)}{form.end}"
         )
     age = "" if form.brief else age_text(view, now, finding)
     width = form.width - len(form.end)
-    text, complete = describe_within_width(finding, width, view.nodes, age, brief=form.brief)
-    return _Part(finding, f"{text}{form.end}", complete, view.nodes)
+    text, complete = fitted_text_and_is_complete(finding, width, view.nodes, age, brief=form.brief)
+    return _Sentence(finding, f"{text}{form.end}", complete, view.nodes)
 
 
-def _line(view: ClusterView, now: int, assessment: Assessment, form: _Format) -> list[_Part]:
+def _layout_status_line(
+    view: ClusterView, now: int, assessment: Assessment, form: _LineFormat
+) -> list[_Sentence]:
     """Return the parts of the status line in the given format.
 
     Messages about rooms never displace the count of available replicas. If both don't fit, the
     messages about rooms are shortened first, and then the main findings.
     """
     parts = [
-        _render(view, now, finding, form)
+        _format_finding(view, now, finding, form)
         for finding in assessment.line
         if not (form.brief and (finding.code, finding.subcode) in _WIDE_ONLY)
     ]
-    if parts and (label := _label(assessment)):
-        parts[0] = parts[0]._replace(text=f"{label}: {mid_sentence(parts[0].text, view.nodes)}")
-    shown = _fit(parts, assessment, form, assessment.unexplained)
+    if parts and (label := _health_label(assessment)):
+        parts[0] = parts[0]._replace(text=f"{label}: {uncapitalize(parts[0].text, view.nodes)}")
+    shown = _fit_and_mention_down_nodes(parts, assessment, form, assessment.unexplained)
     replicas = [part for part in parts if part.finding.code in REPLICA_CODES]
     rooms = [part for part in parts if part.finding.code in _ROOM_NEWS]
     if not rooms or all(part in shown for part in replicas):
         return shown
     main = parts[: max(1, assessment.lead)]
     others = [part for part in parts[len(main) :] if part not in replicas and part not in rooms]
-    short_rooms = [_Part(part.finding, f"{short_text(part.finding)}{form.end}") for part in rooms]
+    short_rooms = [
+        _Sentence(part.finding, f"{short_text(part.finding)}{form.end}") for part in rooms
+    ]
     short_main = [_without_detail(part, form) for part in main]
     for head, room_parts in ((main, rooms), (main, short_rooms), (short_main, short_rooms)):
-        shown = _fit([*head, *room_parts, *replicas, *others], assessment, form)
+        shown = _fit_and_mention_down_nodes(
+            [*head, *room_parts, *replicas, *others], assessment, form
+        )
         if all(part in shown for part in (*room_parts, *replicas)):
             return shown
-    return _fit([*short_main, *replicas, *short_rooms, *others], assessment, form)
+    return _fit_and_mention_down_nodes(
+        [*short_main, *replicas, *short_rooms, *others], assessment, form
+    )
 
 
-def _label(assessment: Assessment) -> str:
+def _health_label(assessment: Assessment) -> str:
     """Return the word that starts the verdict of a cluster without alarms, or an empty string."""
     if assessment.alarms:
         return ""
@@ -296,89 +313,96 @@ def _label(assessment: Assessment) -> str:
     )
 
 
-def _without_detail(part: _Part, form: _Format) -> _Part:
+def _without_detail(part: _Sentence, form: _LineFormat) -> _Sentence:
     finding = part.finding
     if finding.alarm or finding.code in ("nodes-serve", "check-skipped"):
         return part
     text = (form.brief and finding.short) or finding.impact
-    return _Part(finding, f"{text}{form.end}", complete=False)
+    return _Sentence(finding, f"{text}{form.end}", complete=False)
 
 
-def _fit(
-    parts: list[_Part], assessment: Assessment, form: _Format, unexplained: Sequence[Finding] = ()
-) -> list[_Part]:
+def _fit_and_mention_down_nodes(
+    parts: list[_Sentence],
+    assessment: Assessment,
+    form: _LineFormat,
+    unexplained: Sequence[Finding] = (),
+) -> list[_Sentence]:
     """Return the messages that fit in the status line. If they don't mention every node that is
     down, a short reminder about those nodes is added.
     """
-    shown, reminded = _fill(parts, form), set[NodeId]()
+    shown, reminded = _take_fitting(parts, form), set[NodeId]()
     while assessment.gone:
         explaining = (part for part in shown if part in parts and part.finding not in unexplained)
-        unnamed = {*assessment.gone}.difference(*(part.named for part in explaining))
+        unnamed = {*assessment.gone}.difference(*(part.mentioned_nodes for part in explaining))
         if unnamed <= reminded:
             break
         reminded |= unnamed  # The reminder can displace a part that named other nodes.
         names = [name for name in assessment.gone if name in reminded]
-        text = f"{with_verb(names, 'is', 'are')} still {_absence(assessment, names)}"
-        reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
-        shown = _fill([*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form)
+        text = f"{with_verb(names, 'is', 'are')} still {_down_or_cut_off_label(assessment, names)}"
+        reminder = _Sentence(info_finding("still-gone", text, nodes=names), f"{text}{form.end}")
+        shown = _take_fitting(
+            [*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form
+        )
     return shown
 
 
-def _fill(parts: list[_Part], form: _Format) -> list[_Part]:
+def _take_fitting(parts: list[_Sentence], form: _LineFormat) -> list[_Sentence]:
     """Select the messages for the status line. The first message is always included. Each further
     message is included if it fits and adds new information.
     """
     shown = parts[:1]
     for part in parts[1:]:
-        if form.fits([*shown, part]) and not any(_repeats(part, other) for other in shown):
+        if form.fits_in_line([*shown, part]) and not any(
+            _is_repeat_of(part, other) for other in shown
+        ):
             shown.append(part)
     return shown
 
 
-def _repeats(part: _Part, earlier: _Part) -> bool:
+def _is_repeat_of(part: _Sentence, earlier: _Sentence) -> bool:
     """Return whether a part of the status line only repeats information from an earlier part."""
     if (part.finding.code, earlier.finding.code) == ("node-replaced", "copies-missing"):
         # The alarm already names the new master.
-        return earlier.named.issuperset(part.finding.nodes)
+        return earlier.mentioned_nodes.issuperset(part.finding.nodes)
     return part.text == earlier.text
 
 
-def _extra_summary_parts(
-    view: ClusterView, now: int, assessment: Assessment, line: list[_Part]
-) -> list[_Part]:
+def _extra_summary_sentences(
+    view: ClusterView, now: int, assessment: Assessment, shown: list[_Sentence]
+) -> list[_Sentence]:
     """Return the additional messages for the full health summary. They describe the problems that
     the status line doesn't already mention.
     """
-    parts = list(line)
+    parts = list(shown)
     for finding in assessment.extra:
         if any(part.finding == finding for part in parts) or _is_redundant(finding, parts):
             continue
         if finding.subcode not in MEMBER_STATES or finding in view.troubles:
-            parts.append(_render(view, now, finding, _WIDE))
+            parts.append(_format_finding(view, now, finding, _WIDE))
             continue
-        known = _mentioned_nodes(parts) | agreement(view, now).suspicions.keys()
+        known = _mentioned_nodes(parts) | member_agreement(view, now).suspicions.keys()
         if names := [name for name in finding.nodes if name not in known]:
-            parts.append(_Part(finding, f"{member_state_text(finding.subcode, names)}."))
-    return parts[len(line) :]
+            parts.append(_Sentence(finding, f"{member_state_text(finding.subcode, names)}."))
+    return parts[len(shown) :]
 
 
-def _is_redundant(finding: Finding, parts: list[_Part]) -> bool:
+def _is_redundant(finding: Finding, shown: list[_Sentence]) -> bool:
     """Return whether other findings that are shown make this one redundant."""
     if finding.code == "accusations":
-        return _mentioned_nodes(parts).issuperset(finding.nodes)
+        return _mentioned_nodes(shown).issuperset(finding.nodes)
     return finding.subcode == "join-data" and any(
         part.complete
         and (part.finding.code, part.finding.nodes) == ("data-diverges", finding.nodes)
-        for part in parts
+        for part in shown
     )
 
 
-def _mentioned_nodes(parts: list[_Part]) -> set[NodeId]:
+def _mentioned_nodes(parts: list[_Sentence]) -> set[NodeId]:
     """Return the nodes that the parts of the status line mention.
 
     An alarm from an external system counts as mentioning all its nodes, even if its text
     abbreviates or only counts them.
     """
-    named = {name for part in parts for name in part.named}
+    named = {name for part in parts for name in part.mentioned_nodes}
     reported = (part.finding for part in parts if part.finding.alarm and not part.finding.summary)
     return named.union(*(finding.nodes for finding in reported))

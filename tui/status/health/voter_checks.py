@@ -12,8 +12,8 @@ from cluster.config import SECOND
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import VotingState
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
-from tui.status.health.statements import present
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from tui.status.health.statements import drop_none
 from tui.status.state.agreement import Agreement
 from tui.view.format import joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -49,7 +49,7 @@ class _Electorate(NamedTuple):
         return "no-spare" if self.voter_count <= self.majority_size else "copies-missing"
 
 
-def _classify_founders(view: ClusterView, membership: Agreement) -> _Electorate | None:
+def _classify_voters(view: ClusterView, membership: Agreement) -> _Electorate | None:
     """Group the cluster's founding members by whether they can vote in elections.
 
     Return None if no node reports the founding members, or if the dashboard watches only a sample
@@ -59,8 +59,8 @@ def _classify_founders(view: ClusterView, membership: Agreement) -> _Electorate 
     if not reports or view.sample is not None:
         return None
     founders = Counter(state.founders for state in reports.values()).most_common(1)[0][0]
-    absent = in_order(name for name in founders if name not in membership.observers)
-    voteless = in_order(n for n in founders if n in reports and reports[n].role != "voter")
+    absent = sorted_nodes(name for name in founders if name not in membership.observers)
+    voteless = sorted_nodes(n for n in founders if n in reports and reports[n].role != "voter")
     return _Electorate(reports, founders, absent, voteless)
 
 
@@ -76,32 +76,34 @@ def check_voters(view: ClusterView, membership: Agreement, now: int) -> list[Fin
     """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
     about who they are, or if some of them can't vote.
     """
-    electorate = _classify_founders(view, membership)
+    electorate = _classify_voters(view, membership)
     if electorate is None:
         return []
     serving = _has_master(view, membership)
-    alarms = present(_founder_mismatch_alarm(electorate, serving=serving))
+    alarms = drop_none(_voter_list_mismatch_alarm(electorate, has_master=serving))
     if serving and not _is_starting(view, membership.observers, now):
-        alarms += present(_founder_missing(view, electorate), _without_vote(view, electorate, now))
+        alarms += drop_none(
+            _missing_voter_alarm(view, electorate), _cannot_vote_alarm(view, electorate, now)
+        )
     return alarms
 
 
-def awaited_founders(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
+def voters_blocking_restart(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     """Return the founding members that a rolling restart must wait for. They must be able to vote
     again before another node is stopped.
     """
-    electorate = _classify_founders(view, membership)
+    electorate = _classify_voters(view, membership)
     if electorate is None:
         return ()
     has_spare = electorate.voter_count > electorate.majority_size
-    return in_order((*electorate.voteless, *(() if has_spare else electorate.absent)))
+    return sorted_nodes((*electorate.voteless, *(() if has_spare else electorate.absent)))
 
 
 def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     """Return the reason why no election can succeed. Return None if an election can succeed or a
     master already exists.
     """
-    electorate = _classify_founders(view, membership)
+    electorate = _classify_voters(view, membership)
     live = membership.observers
     if electorate is None or _has_master(view, membership) or _is_starting(view, live, now):
         return None
@@ -110,19 +112,19 @@ def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -
     is_new = len(states) == len(live) and not any(s.established for s in states)
     if is_new:
         required = {name for state in states for name in state.required}
-        missing = in_order(required.intersection(electorate.absent))
-        return _unstarted_founders_alarm(missing) if missing else None
+        missing = sorted_nodes(required.intersection(electorate.absent))
+        return _unstarted_voters_alarm(missing) if missing else None
     if electorate.voter_count >= electorate.majority_size:
         return None
     if electorate.absent:
-        return _voters_down(electorate)
-    lost = in_order(n for n in electorate.voteless if electorate.reports[n].role != "restored")
+        return _voters_down_alarm(electorate)
+    lost = sorted_nodes(n for n in electorate.voteless if electorate.reports[n].role != "restored")
     # With all founders running, an election fails only if a majority has no vote and some aren't restored.
     can_elect = len(electorate.voteless) < electorate.majority_size or not lost
     return None if can_elect or _is_starting(view, lost, now) else _voter_data_loss_alarm(lost)
 
 
-def _unstarted_founders_alarm(names: tuple[NodeId, ...]) -> Finding:
+def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
     return build_alarm(
         "no-master",
         "founders-not-started",
@@ -130,13 +132,13 @@ def _unstarted_founders_alarm(names: tuple[NodeId, ...]) -> Finding:
         impact="No master is elected, so all requests fail",
         cause=f"a new cluster needs {joined(names)} for its first election",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
-        short=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
+        short_text=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
         short_step=f"start {singular_or_plural(names, 'that founder', 'those founders')}",
         must_start=names,
     )
 
 
-def _voters_down(electorate: _Electorate) -> Finding:
+def _voters_down_alarm(electorate: _Electorate) -> Finding:
     names, total = electorate.absent, len(electorate.founders)
     count = f"{electorate.voter_count} of {total} founders can vote"
     return build_alarm(
@@ -146,7 +148,7 @@ def _voters_down(electorate: _Electorate) -> Finding:
         impact="No master can be elected, so all requests fail",
         cause=f"{count}, and an election needs {electorate.majority_size}",
         next_step=f"start or reconnect {joined(names)} with the original data",
-        short=f"There is no master, because {count}",
+        short_text=f"There is no master, because {count}",
         short_step=f"start {joined(names, SHORT_NAMES_MAX)}",
         must_start=names,
     )
@@ -161,16 +163,16 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
         cause=f"{with_verb(names, 'has', 'have')} empty or damaged data and cannot vote",
         next_step=f"restart {joined(names)} with the original data, "
         "or with --restored to accept that acknowledged writes might be lost",
-        short=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
+        short_text=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
         short_step="restore the original data, or see --restored",
     )
 
 
-def _founder_mismatch_alarm(electorate: _Electorate, *, serving: bool) -> Finding | None:
+def _voter_list_mismatch_alarm(electorate: _Electorate, *, has_master: bool) -> Finding | None:
     reports, founders = electorate.reports, electorate.founders
     agreed = {name: state for name, state in reports.items() if state.founders == founders}
     rejected = (name for state in agreed.values() for name in state.conflicts)
-    names = in_order((*rejected, *(reports.keys() - agreed.keys())))
+    names = sorted_nodes((*rejected, *(reports.keys() - agreed.keys())))
     if not names:
         return None
     return build_alarm(
@@ -178,16 +180,16 @@ def _founder_mismatch_alarm(electorate: _Electorate, *, serving: bool) -> Findin
         "founders-differ",
         names,
         impact=f"{joined(names)} cannot take part in the cluster",
-        cause=f"--founders or --architecture differs from that of {joined(in_order(agreed))}",
+        cause=f"--founders or --architecture differs from that of {joined(sorted_nodes(agreed))}",
         next_step="restart the misconfigured nodes with the cluster's options; "
         f"{next(iter(agreed))} has --architecture majority --founders {','.join(founders)}",
-        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} different --founders",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} different --founders",
         short_step="give all nodes the same list and architecture",
-        clients_served=serving,
+        clients_served=has_master,
     )
 
 
-def _founder_missing(view: ClusterView, electorate: _Electorate) -> Finding | None:
+def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding | None:
     """Return an alarm if a founding member is missing from the cluster's member list. Members that
     are listed but down are covered by other checks.
     """
@@ -201,16 +203,16 @@ def _founder_missing(view: ClusterView, electorate: _Electorate) -> Finding | No
         impact=_voter_count_text(electorate),
         cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
-        short=f"{singular_or_plural(names, 'Founder', 'Founders')} "
+        short_text=f"{singular_or_plural(names, 'Founder', 'Founders')} "
         f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} not joined",
         short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
-        link="matrix",
+        link_screen="matrix",
         clients_served=True,
         must_start=names,
     )
 
 
-def _without_vote(view: ClusterView, electorate: _Electorate, now: int) -> Finding | None:
+def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> Finding | None:
     names = tuple(
         name
         for name in electorate.voteless
@@ -225,9 +227,9 @@ def _without_vote(view: ClusterView, electorate: _Electorate, now: int) -> Findi
         impact=_voter_count_text(electorate),
         cause=f"{joined(names)} must copy the master's data before voting",
         next_step="keep all founders running until `status --wait` exits with 0",
-        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
         short_step="don't stop another node until the copy is complete",
-        link="matrix",
+        link_screen="matrix",
         clients_served=True,
     )
 

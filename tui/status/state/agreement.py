@@ -19,6 +19,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
 from cluster.analysis.incidents.sides import connected_components
+from cluster.config import TimeUs
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from tui.view.memo import IdentityCache
@@ -60,7 +61,7 @@ class OpinionsAboutNode(Struct, frozen=True):
     """Number of observers that disagree with the majority."""
 
     @property
-    def agreed(self) -> bool:
+    def is_unanimous(self) -> bool:
         """Whether all live observers have the same opinion about the node."""
         return self.holders == self.observers
 
@@ -96,7 +97,7 @@ class Agreement(Struct, frozen=True):
     is empty.
     """
 
-    def seen_by(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
+    def opinions_on_side_of(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
         """Return the membership opinions that are relevant to the named node.
 
         During a network split, these are the opinions on the node's own side, because a
@@ -118,12 +119,12 @@ class Agreement(Struct, frozen=True):
         return self.observers
 
     @property
-    def all(self) -> bool:
+    def all_agree(self) -> bool:
         """Whether all live observers have the same membership view. Always false during a split."""
         return not self.sides and not any(self.differing.values())
 
     @property
-    def agreeing(self) -> int:
+    def agreeing_count(self) -> int:
         """Number of live observers that agree with the majority about every node.
 
         During a split, this is the size of the largest side if its members agree with each other.
@@ -136,7 +137,7 @@ class Agreement(Struct, frozen=True):
         return largest if united else min(agreeing, largest)
 
     @property
-    def since(self) -> int:
+    def disputed_since(self) -> TimeUs:
         """Start time of the oldest unresolved disagreement, or 0 if there is none."""
         return min((s.since for s in self.subjects.values() if s.since), default=0)
 
@@ -153,14 +154,14 @@ class Agreement(Struct, frozen=True):
                 late.update({name: own[name] - late[name] for name in side})
         return {name: late[name] for name in self.observers}
 
-    def stale_since(self, observer: NodeId) -> int:
+    def stale_since(self, observer: NodeId) -> TimeUs:
         """Return the time of the oldest update that an observer is missing, or 0 if it is up to
         date.
         """
-        since = [s.since for s in self.seen_by(observer).values() if observer in s.late]
+        since = [s.since for s in self.opinions_on_side_of(observer).values() if observer in s.late]
         return min(since, default=0)
 
-    def state(self, name: NodeId) -> MemberState | None:
+    def majority_state(self, name: NodeId) -> MemberState | None:
         """Return a node's state according to most of its peers.
 
         During a network split, only peers on the same side count. An isolated node of an external
@@ -168,7 +169,7 @@ class Agreement(Struct, frozen=True):
         """
         if name in self.isolated:
             return MemberState.ALIVE
-        subject = self.seen_by(name).get(name)
+        subject = self.opinions_on_side_of(name).get(name)
         return subject.majority.state if subject and subject.majority else None
 
 
@@ -179,11 +180,13 @@ _AGREEMENT_CACHE: Final = IdentityCache[Agreement](8)
 _OPINIONS_CACHE: Final = IdentityCache[dict[NodeId, OpinionsAboutNode]](4)
 
 
-def agreement(view: ClusterView, now: int) -> Agreement:
+def member_agreement(view: ClusterView, now: int) -> Agreement:
     """Compare the membership views of all nodes. The result is cached, because each frame needs it
     many times.
     """
-    return _AGREEMENT_CACHE.get(view, now, lambda: compare(view.nodes, now, view.casebook))
+    return _AGREEMENT_CACHE.get(
+        view, now, lambda: compare_member_lists(view.nodes, now, view.casebook)
+    )
 
 
 def is_live(node: NodeView, now: int) -> bool:
@@ -210,7 +213,7 @@ def live_observers(nodes: Mapping[NodeId, NodeView], now: int) -> tuple[NodeId, 
     return tuple(name for name, node in nodes.items() if is_live(node, now))
 
 
-def compare(
+def compare_member_lists(
     nodes: Mapping[NodeId, NodeView], now: int, incident_log: IncidentLog = EMPTY_INCIDENT_LOG
 ) -> Agreement:
     """Compare the membership views of `nodes`, without requiring a `ClusterView`.
@@ -252,7 +255,7 @@ STALE_GOSSIP_US: Final = 1_000_000
 """
 
 
-def last_heal_time(incident_log: IncidentLog, now: int) -> int:
+def last_heal_time(incident_log: IncidentLog, now: int) -> TimeUs:
     """Return the time at which the last network fault was healed.
 
     Return 0 if a network fault is still active, or if none was healed in the last few seconds.
@@ -271,9 +274,9 @@ def last_heal_time(incident_log: IncidentLog, now: int) -> int:
 def suspicions_of_running_nodes(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, OpinionsAboutNode],
+    opinions: Mapping[NodeId, OpinionsAboutNode],
     now: int,
-    healed_at: int,
+    healed_at: TimeUs,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
     """Return a mapping from each suspected node to the peers that suspect it. Only masterless nodes
     that are in fact running are included.
@@ -281,11 +284,11 @@ def suspicions_of_running_nodes(
     accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
         node = nodes[name]
-        if not subjects[name].accusers or node.telling is not None:
+        if not opinions[name].accusers or node.telling is not None:
             continue
         beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
         accusing = {other: b for other, b in beliefs.items() if b and SUSPECT <= b.state <= REMOVED}
-        mutual = {other for other in accusing if _considers_at_least(node, nodes[other], SUSPECT)}
+        mutual = {other for other in accusing if _sees_state_or_worse(node, nodes[other], SUSPECT)}
         if all(b.epoch < node.epoch for b in accusing.values()) and not mutual:
             # The suspicions concern the previous process, and the new one has not joined yet.
             continue
@@ -337,12 +340,14 @@ def groups_split_by_faults(
     return _sort_groups(connected_components(cut), list(cut))
 
 
-def _intersect_groupings(fault_groups: NodeGroups, split: NodeGroups) -> NodeGroups:
+def _intersect_groupings(fault_groups: NodeGroups, split_groups: NodeGroups) -> NodeGroups:
     """Combine two groupings, so that nodes share a group only if they do so in both."""
-    if not fault_groups or not split:
-        return fault_groups or split
+    if not fault_groups or not split_groups:
+        return fault_groups or split_groups
     order = [name for group in fault_groups for name in group]
-    pairs = [{*cut_group} & {*split_group} for cut_group in fault_groups for split_group in split]
+    pairs = [
+        {*cut_group} & {*split_group} for cut_group in fault_groups for split_group in split_groups
+    ]
     return _sort_groups([group for group in pairs if group], order)
 
 
@@ -366,18 +371,20 @@ def summarize_all_opinions(
     """
     rows = [nodes[name].beliefs for name in observers]
     key = tuple(nodes), observers, tuple([nodes[name].started_at for name in observers])
-    return _OPINIONS_CACHE.of(rows, key, lambda: _summarize_member_tables(nodes, observers, rows))
+    return _OPINIONS_CACHE.get_for_all(
+        rows, key, lambda: _summarize_member_tables(nodes, observers, rows)
+    )
 
 
 def _summarize_member_tables(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    rows: Sequence[Mapping[NodeId, Belief]],
+    member_lists: Sequence[Mapping[NodeId, Belief]],
 ) -> dict[NodeId, OpinionsAboutNode]:
     indexes = {name: index for index, name in enumerate(observers)}
     subjects: dict[NodeId, OpinionsAboutNode] = {}
     for name in nodes:
-        others, beliefs = observers, [row.get(name) for row in rows]
+        others, beliefs = observers, [row.get(name) for row in member_lists]
         index = indexes.get(name)
         if index is not None:
             others = observers[:index] + observers[index + 1 :]
@@ -394,7 +401,7 @@ def _summarize_member_tables(
 
 
 def suspected_by_majority(
-    subjects: Mapping[NodeId, OpinionsAboutNode], observers: tuple[NodeId, ...]
+    opinions: Mapping[NodeId, OpinionsAboutNode], observers: tuple[NodeId, ...]
 ) -> frozenset[NodeId]:
     """Return the live nodes that most of their peers consider suspect, dead or removed.
 
@@ -402,7 +409,7 @@ def suspected_by_majority(
     result is empty if it would include every observer, as in an even split.
     """
     accused = frozenset(
-        n for n in observers if n in subjects and 2 * subjects[n].accusers > subjects[n].observers
+        n for n in observers if n in opinions and 2 * opinions[n].accusers > opinions[n].observers
     )
     return accused if len(accused) < len(observers) else frozenset()
 
@@ -425,11 +432,11 @@ def summarize_opinions(
 def _summarize_opinions(
     name: NodeId,
     nodes: Mapping[NodeId, NodeView],
-    others: tuple[NodeId, ...],
+    observers: tuple[NodeId, ...],
     beliefs: Sequence[Belief | None],
     isolated: frozenset[NodeId],
 ) -> OpinionsAboutNode:
-    """Summarize `beliefs`, which has one entry for each observer in `others`.
+    """Summarize `beliefs`, which has one entry for each observer in `observers`.
 
     This function must be fast, because it runs for each of hundreds of members.
     """
@@ -440,16 +447,16 @@ def _summarize_opinions(
     majority = MemberOpinion(*max(votes, key=lambda value: (votes[value], value)))
     accusers = sum(n for (_, state), n in votes.items() if SUSPECT <= state <= REMOVED)
     count = len(known)
-    if len(votes) == 1 and (count == len(others) or majority.state >= REMOVED):
+    if len(votes) == 1 and (count == len(observers) or majority.state >= REMOVED):
         return OpinionsAboutNode(name, majority, count, count, majority, 0, (), accusers, 0)
     opinions = [None if b is None else (b.epoch, b.state) for b in beliefs]
-    pairs = zip(others, beliefs, strict=True)
+    pairs = zip(observers, beliefs, strict=True)
     credible = [b for o, b in pairs if b is not None and o not in isolated] if isolated else known
     latest = max(credible or known, key=lambda b: (b.epoch, b.incarnation, b.state))
     newest = MemberOpinion(latest.epoch, latest.state)
     gone = newest.state >= REMOVED
     late = tuple([
-        o for o, value in zip(others, opinions, strict=True)
+        o for o, value in zip(observers, opinions, strict=True)
         if value != newest and not (gone and value is None)
     ])  # fmt: skip
     adoption_times = [
@@ -462,7 +469,7 @@ def _summarize_opinions(
         for o in late
     ]
     since = max(min(adoption_times), min(stale_times)) if late else 0
-    voter_count = count if gone else len(others)
+    voter_count = count if gone else len(observers)
     holders = votes[majority]
     dissent = voter_count - holders
     return OpinionsAboutNode(
@@ -473,11 +480,11 @@ def _summarize_opinions(
 def _find_disagreements(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, OpinionsAboutNode],
+    opinions: Mapping[NodeId, OpinionsAboutNode],
 ) -> dict[NodeId, tuple[NodeId, ...]]:
     """Return, for each live observer, the nodes about which it disagrees with the majority."""
     disagreements: dict[NodeId, list[NodeId]] = {name: [] for name in observers}
-    for name, subject in subjects.items():
+    for name, subject in opinions.items():
         if subject.holders == len(observers) - (name in disagreements):
             continue  # All observers agree.
         for observer, disputed in disagreements.items():
@@ -499,23 +506,23 @@ def disagrees_with_majority(node: NodeView, subject: OpinionsAboutNode) -> bool:
     return (belief.epoch, belief.state) != subject.majority
 
 
-def sides(view: ClusterView, now: int) -> NodeGroups:
+def split_sides(view: ClusterView, now: int) -> NodeGroups:
     """Return the sides of a split cluster, largest first.
 
     The result is empty unless two live nodes consider each other dead. A node that has not yet
     learned of a peer's return is only out of date, and does not form a side.
     """
-    return agreement(view, now).sides
+    return member_agreement(view, now).sides
 
 
 def find_split_sides(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, OpinionsAboutNode],
+    opinions: Mapping[NodeId, OpinionsAboutNode],
 ) -> NodeGroups:
     """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
     live = [name for name in observers if nodes[name].beliefs]
-    accused = [name for name in live if subjects[name].accusers]
+    accused = [name for name in live if opinions[name].accusers]
     cut = {name: considered_dead_by(nodes, name, accused) for name in live}
     if not any(a in cut[b] for a in accused for b in cut[a]):
         return ()
@@ -523,29 +530,29 @@ def find_split_sides(
 
 
 def considered_dead_by(
-    nodes: Mapping[NodeId, NodeView], name: NodeId, others: Iterable[NodeId]
+    nodes: Mapping[NodeId, NodeView], observer: NodeId, candidates: Iterable[NodeId]
 ) -> set[NodeId]:
-    """Return the nodes in `others` that the named node considers dead or removed.
+    """Return the nodes in `candidates` that the named node considers dead or removed.
 
     If a peer has restarted since it was marked as dead, it is included only if it also considers
     the named node dead.
     """
-    beliefs = nodes[name].beliefs
+    beliefs = nodes[observer].beliefs
     return {
-        other for other in others
+        other for other in candidates
         if (belief := beliefs.get(other)) is not None and DEAD <= belief.state <= REMOVED
-        and (belief.epoch >= nodes[other].epoch or _considers_at_least(nodes[other], nodes[name], DEAD))
+        and (belief.epoch >= nodes[other].epoch or _sees_state_or_worse(nodes[other], nodes[observer], DEAD))
     }  # fmt: skip
 
 
-def _considers_at_least(node: NodeView, other: NodeView, min_state: MemberState) -> bool:
-    """Return whether `node` considers `other` to be in the state `min_state` or worse, such as suspect
-    or dead. Only opinions formed since `node` started count.
+def _sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberState) -> bool:
+    """Return whether `observer` considers `peer` to be in the state `min_state` or worse, such as suspect
+    or dead. Only opinions formed since `observer` started count.
     """
-    belief = node.beliefs.get(other.name)
+    belief = observer.beliefs.get(peer.name)
     return (
         belief is not None
         and min_state <= belief.state <= REMOVED
-        and belief.epoch >= other.epoch
-        and belief.since > node.started_at > 0
+        and belief.epoch >= peer.epoch
+        and belief.since > observer.started_at > 0
     )

@@ -19,8 +19,8 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
-from tui.status.state.agreement import Agreement, OpinionsAboutNode, agreement, is_live
-from tui.status.state.system import engine_info, word_for_dead
+from tui.status.state.agreement import Agreement, OpinionsAboutNode, is_live, member_agreement
+from tui.status.state.system import dead_node_label, engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 
@@ -49,14 +49,14 @@ def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
     return max(rings, key=lambda ring: (votes[ring.digest], len(ring.members), ring.digest))
 
 
-def side_ring(
+def ring_of_split_side(
     nodes: Mapping[NodeId, NodeView], side: Sequence[NodeId], now: int
 ) -> RingTable | None:
     """Return the hash ring that most nodes on one side of a network split use."""
     return common_ring({name: nodes[name] for name in side}, now)
 
 
-def serves(node: NodeView, membership: Agreement) -> bool:
+def is_serving(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node is believed to be serving requests."""
     if node.process in ("gone", "paused") or node.mute:
         return False
@@ -74,7 +74,7 @@ def partitions_by_replica_count(
     """Return the number of partitions with 0, 1, ... N available replicas, or an empty tuple if
     there is no ring.
     """
-    return _COUNTS_BY_VIEW.of(
+    return _COUNTS_BY_VIEW.get_for_all(
         (nodes, membership), now, lambda: _partition_counts_by_replicas(nodes, membership, now)
     )
 
@@ -86,20 +86,18 @@ def _partition_counts_by_replicas(
     if ring is None:
         return ()
     if membership.network_groups and not ring.led:
-        return _partition_counts_in_split(ring, nodes, membership)
+        return _replica_histogram_in_split(ring, nodes, membership)
     up: list[int] = []
     missing: Counter[int] = Counter()
     for index, name in enumerate(ring.members):
         node = nodes.get(name)
-        up.append(1 if node is not None and serves(node, membership) else 0)
+        up.append(1 if node is not None and is_serving(node, membership) else 0)
         if node is not None and up[index]:
             incoming = (p for p in node.filling_partitions if p < len(ring.owners))
             missing.update(p for p in incoming if index in ring.owners[p])
     if not missing:
-        return _COUNTS_BY_RING.get(
-            ring, tuple(up), lambda: _count_available_replicas(ring, up, missing)
-        )
-    return _count_available_replicas(ring, up, missing)
+        return _COUNTS_BY_RING.get(ring, tuple(up), lambda: _replica_histogram(ring, up, missing))
+    return _replica_histogram(ring, up, missing)
 
 
 class ReplicaShortfall(NamedTuple):
@@ -112,7 +110,7 @@ class ReplicaShortfall(NamedTuple):
     wanted: int
 
 
-def without_replica(ring: RingTable) -> list[NodeId]:
+def masters_without_replica(ring: RingTable) -> list[NodeId]:
     """Return the masters that own a partition with no other replica."""
     if not ring.led:
         return []
@@ -134,7 +132,7 @@ def worst_replica_shortfall(
         wanted = len(counts) - 1
         least = next((have for have, count in enumerate(counts) if count), wanted)
         return ReplicaShortfall(counts[least], least, wanted) if least < wanted else None
-    up = [(n := nodes.get(name)) is not None and serves(n, membership) for name in ring.members]
+    up = [(n := nodes.get(name)) is not None and is_serving(n, membership) for name in ring.members]
     filling = [frozenset(nodes[n].filling_partitions) if n in nodes else () for n in ring.members]
     if all(up) and not any(filling) and all(ring.owners):
         return None
@@ -151,7 +149,7 @@ def worst_replica_shortfall(
     return ReplicaShortfall(sum(alike.values()), least, max(alike))
 
 
-def serving_members_by_side(
+def serving_indexes_by_side(
     ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
 ) -> tuple[frozenset[int], ...]:
     """Return the serving nodes on each side of a network split. Nodes are identified by their index
@@ -175,21 +173,23 @@ def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], membership: Agreem
         return False
     if node.name in membership.suspicions:
         return True
-    subject = membership.seen_by(node.name)[node.name]
+    subject = membership.opinions_on_side_of(node.name)[node.name]
     return len(side) == 1 or 2 * subject.accusers <= subject.observers
 
 
-def side_with_most(owners: Sequence[int], groups: tuple[frozenset[int], ...]) -> frozenset[int]:
+def side_with_most_owners(
+    owner_indexes: Sequence[int], sides: tuple[frozenset[int], ...]
+) -> frozenset[int]:
     """Return the group that contains the most owners of a partition. The first group, which is the
     largest, wins a tie.
     """
-    return max(groups, key=lambda group: sum(owner in group for owner in owners))
+    return max(sides, key=lambda group: sum(owner in group for owner in owner_indexes))
 
 
-def _partition_counts_in_split(
+def _replica_histogram_in_split(
     ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
 ) -> tuple[int, ...]:
-    groups = serving_members_by_side(ring, nodes, membership)
+    groups = serving_indexes_by_side(ring, nodes, membership)
     filling = {
         index: frozenset(nodes[name].filling_partitions)
         for index, name in enumerate(ring.members)
@@ -198,7 +198,7 @@ def _partition_counts_in_split(
     counts = [0] * (ring.replicas + 1)
     for partition, owners in enumerate(ring.owners):
         complete = [o for o in owners if o not in filling or partition not in filling[o]]
-        best = side_with_most(complete, groups)
+        best = side_with_most_owners(complete, groups)
         counts[sum(owner in best for owner in complete)] += 1
     return tuple(counts)
 
@@ -211,14 +211,16 @@ second, and they rarely change.
 """
 
 
-def _count_available_replicas(
-    ring: RingTable, up: list[int], missing: Mapping[int, int]
+def _replica_histogram(
+    ring: RingTable, up_flags: list[int], missing_by_partition: Mapping[int, int]
 ) -> tuple[int, ...]:
     counts = [0] * (ring.replicas + 1)
-    serving = up.__getitem__
+    serving = up_flags.__getitem__
     for partition, owners in enumerate(ring.owners):
         idle = ring.led and not (owners and serving(owners[0]))
-        counts[0 if idle else sum(map(serving, owners)) - missing.get(partition, 0)] += 1
+        counts[
+            0 if idle else sum(map(serving, owners)) - missing_by_partition.get(partition, 0)
+        ] += 1
     return tuple(counts)
 
 
@@ -313,7 +315,7 @@ class NodeState(Struct, frozen=True):
         return "cut off" if self.cut_off else "hung" if self.hung else self.word
 
     @property
-    def role(self) -> str:
+    def theme_role(self) -> str:
         """The theme role that determines the colour of the state's label."""
         return _ROLE["suspect" if self.cut_off and self.word == "alive" else self.word]
 
@@ -341,12 +343,12 @@ class NodeState(Struct, frozen=True):
 
 
 def node_state(view: ClusterView, name: NodeId, now: int) -> NodeState:
-    return state_of(view.nodes[name], agreement(view, now), now)
+    return state_of(view.nodes[name], member_agreement(view, now), now)
 
 
 def node_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
     """Return the state of every node, in the order of the cluster view."""
-    membership = agreement(view, now)
+    membership = member_agreement(view, now)
     return {name: state_of(node, membership, now) for name, node in view.nodes.items()}
 
 
@@ -356,7 +358,7 @@ def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
     """
     state = _observed_state(node, membership, now)
     if state.word == "dead" and node.name not in membership.observers:
-        state = replace(state, word=word_for_dead(node))
+        state = replace(state, word=dead_node_label(node))
     if state.word == "dead" and node.poll_failure == "timeout" and not is_live(node, now):
         state = replace(state, hung=True)
     alone = (node.name,) in membership.network_groups and node.name not in membership.isolated
@@ -364,15 +366,15 @@ def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
 
 
 def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeState:
-    subject = membership.seen_by(node.name)[node.name]
+    subject = membership.opinions_on_side_of(node.name)[node.name]
     observer_count = membership.subjects[node.name].observers
     if node.name in membership.isolated:
         return NodeState("alive", 0, observer_count)
     if subject.majority is None:
-        return NodeState(_state_without_opinions(node, membership, now), 0, 0)
+        return NodeState(_state_if_unknown_to_peers(node, membership, now), 0, 0)
     state = subject.majority.state
     label, count = _STATE_NAMES[state], subject.holders
-    if (override := _state_despite_stale_opinions(node, membership)) is not None:
+    if (override := _state_if_wrongly_suspected(node, membership)) is not None:
         count = subject.accusers if override == "suspect" else subject.observers - subject.accusers
         return NodeState(override, count, observer_count)
     newest = subject.newest
@@ -395,20 +397,20 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
     return NodeState(label, count, observer_count)
 
 
-def _state_despite_stale_opinions(node: NodeView, membership: Agreement) -> StateName | None:
+def _state_if_wrongly_suspected(node: NodeView, membership: Agreement) -> StateName | None:
     """Return the state to display for a node that is running although its peers still consider it
     failed. Return None for any other node.
     """
     if is_rejoining(node, membership):
         return "joining"
     accusers = membership.suspicions.get(node.name)
-    column = membership.seen_by(node.name)[node.name]
+    column = membership.opinions_on_side_of(node.name)[node.name]
     if accusers is None or column.majority is None:
         return None
     if not accusers:
         return "alive"
     # The node is not dead while some peers can still reach it.
-    partly_reachable = column.majority.state > MemberState.SUSPECT and not column.agreed
+    partly_reachable = column.majority.state > MemberState.SUSPECT and not column.is_unanimous
     is_alone = (node.name,) in membership.network_groups
     return "suspect" if partly_reachable and not is_alone else None
 
@@ -417,7 +419,7 @@ def is_rejoining(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node has restarted while its peers still report the failure of its previous
     process.
     """
-    majority = membership.seen_by(node.name)[node.name].majority
+    majority = membership.opinions_on_side_of(node.name)[node.name].majority
     return (
         node.telling is None
         and node.name in membership.observers
@@ -453,11 +455,11 @@ def _count_credible_suspicions(subject: OpinionsAboutNode, membership: Agreement
         for other in membership.nodes_on_side_of(subject.name)
         if other != subject.name
         and other not in subject.late
-        and membership.state(other) is MemberState.ALIVE
+        and membership.majority_state(other) is MemberState.ALIVE
     )
 
 
-def _state_without_opinions(node: NodeView, membership: Agreement, now: int) -> StateName:
+def _state_if_unknown_to_peers(node: NodeView, membership: Agreement, now: int) -> StateName:
     """Return the state of a node that is in no live node's member list. The state is derived from
     the node's process status and its own reports.
     """
@@ -470,7 +472,7 @@ def _state_without_opinions(node: NodeView, membership: Agreement, now: int) -> 
     return "alive" if membership.observers == (node.name,) else "joining"
 
 
-def gone(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
+def failed_nodes(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     """Return the nodes that are marked as dead or removed, or whose process has exited.
 
     Running nodes and nodes that left gracefully are excluded. The process state of an external node
@@ -479,7 +481,7 @@ def gone(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     is_external = engine_info(view) is not None
     names: list[NodeId] = []
     for name, node in view.nodes.items():
-        state = membership.state(name)
+        state = membership.majority_state(name)
         exited = node.process == "gone" and node.epoch and not node.departed and not is_external
         if name in membership.suspicions or is_rejoining(node, membership):
             # The node is running, so its accusers either can't reach it or are out of date.

@@ -35,7 +35,7 @@ def has_full_disk(node: NodeView) -> bool:
     return node.refusal.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
 
 
-def disk_cause(error_text: str, reported_cause: str = "") -> str:
+def disk_error_cause(error_text: str, reported_cause: str = "") -> str:
     """Return the cause of a disk write error, without the advice for the affected node. An older
     node doesn't report the cause, so it is parsed from the error's text.
     """
@@ -65,7 +65,7 @@ def is_legacy(finding: Finding) -> bool:
     return not (finding.subcode or finding.next_step or finding.short_cause or finding.short_step)
 
 
-def upgrade(finding: Finding) -> Finding:
+def upgrade_legacy(finding: Finding) -> Finding:
     """Convert a problem report from the format of release 0.1 to the current format. The old format
     encoded some flags in the impact text.
     """

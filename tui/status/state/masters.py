@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Literal
 
 from cluster.analysis.masters import MasterSpan, find_open_span
-from cluster.config import ArchitectureName
+from cluster.config import ArchitectureName, TimeUs
 from cluster.values.members import MemberState, NodeId
-from tui.status.state.agreement import agreement, is_live
+from tui.status.state.agreement import is_live, member_agreement
 from tui.view.model import ClusterView, NodeView
 
 Mastership = Literal["acting", "silent", ""]
@@ -30,7 +30,7 @@ def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
         return ""
     if is_live(node, now):
         return "acting"
-    state = agreement(view, now).state(node.name)
+    state = member_agreement(view, now).majority_state(node.name)
     stopped = node.process == "paused" or state in (MemberState.ALIVE, MemberState.SUSPECT)
     return "silent" if stopped else ""
 
@@ -48,13 +48,13 @@ def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
     ]  # fmt: skip
 
 
-def leading_since(view: ClusterView, name: NodeId) -> int:
+def leading_since(view: ClusterView, name: NodeId) -> TimeUs:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
     span = find_open_span(view.court.terms, name)
     return span.began if span is not None else 0
 
 
-def last_mastership(view: ClusterView) -> MasterSpan | None:
+def last_ended_master_term(view: ClusterView) -> MasterSpan | None:
     """Return the most recently ended period in which a node was master, or None if there is none."""
     ended_spans = [span for span in view.court.terms if span.ended]
     return max(ended_spans, key=lambda span: span.ended, default=None)

@@ -22,7 +22,9 @@ def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeI
     def count_per_node() -> dict[NodeId, int]:
         disputed = [s.name for s in membership.subjects.values() if s.late or s.accusers]
         rows = {
-            observer: tuple(_opinion(view, membership, observer, name) for name in disputed)
+            observer: tuple(
+                _member_state_seen_by(view, membership, observer, name) for name in disputed
+            )
             for observer in membership.observers
         }
         sizes = Counter(rows.values())
@@ -31,22 +33,24 @@ def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeI
     return _MATCHING.get(membership, None, count_per_node)
 
 
-def _opinion(
-    view: ClusterView, membership: Agreement, observer: NodeId, name: NodeId
+def _member_state_seen_by(
+    view: ClusterView, membership: Agreement, observer: NodeId, member: NodeId
 ) -> MemberOpinion | None:
-    """Return the epoch and the state of member `name` according to the node `observer`. Return None
+    """Return the epoch and the state of member `member` according to the node `observer`. Return None
     if the member is unknown or no longer belongs to the cluster.
     """
-    if observer == name:
-        newest = membership.subjects[name].newest
+    if observer == member:
+        newest = membership.subjects[member].newest
         return MemberOpinion(newest.epoch if newest else 0, MemberState.ALIVE)
-    belief = view.nodes[observer].beliefs.get(name)
+    belief = view.nodes[observer].beliefs.get(member)
     if belief is None or belief.state >= MemberState.REMOVED:
         return None
     return MemberOpinion(belief.epoch, belief.state)
 
 
-def seen_alive_by(view: ClusterView, membership: Agreement, name: NodeId) -> tuple[int, int]:
+def alive_votes_and_peer_count(
+    view: ClusterView, membership: Agreement, name: NodeId
+) -> tuple[int, int]:
     """Return how many peers consider a node alive, as (count, total). Only peers that report to the
     dashboard are counted.
     """

@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import ROUTE_FAILED
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.observed import (
     GroupOpinion,
     NamedProcess,
@@ -22,8 +23,8 @@ from cluster.values.observed import (
     RingLayout,
     SkippedCheck,
 )
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import serves
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.coverage import is_serving
 from tui.status.state.system import traits_of
 from tui.view.format import counted, joined
 from tui.view.key_hashes import KEY_HASHES, document_id_error
@@ -40,8 +41,8 @@ def plural(term: str) -> str:
     return f"{term[:-1]}ies" if term.endswith("y") and term[-2:-1] not in "aeiou" else f"{term}s"
 
 
-def count_of(count: int, term: str) -> str:
-    return counted(count, term, plural(term))
+def format_count(count: int, noun: str) -> str:
+    return counted(count, noun, plural(noun))
 
 
 def percent(fraction: float, digits: int = 0) -> str:
@@ -77,7 +78,7 @@ def is_route_down(view: ClusterView) -> bool:
     return any(finding.subcode == ROUTE_FAILED for finding in view.troubles)
 
 
-def live_view_time(view: ClusterView, now: int) -> int:
+def live_view_time(view: ClusterView, now: int) -> TimeUs:
     """Return the time at which to show a live view. It stands still while the route is down."""
     return view.at if is_route_down(view) else max(now, view.at)
 
@@ -97,7 +98,7 @@ def agreement_text(ring: ObservedRing) -> str:
     Only the nodes that have the ring are counted.
     """
     same = len(ring.opinions[0].observers)
-    if ring.agreed:
+    if ring.all_nodes_agree:
         return f"{same} nodes agree" if same > 1 else "1 node reports it"
     total = sum(len(opinion.observers) for opinion in ring.opinions)
     return f"{same} of {total} nodes agree" if same > 1 else f"all {total} nodes differ"
@@ -133,13 +134,17 @@ class RingAvailability(NamedTuple):
     """Whether the cluster is being inspected. Otherwise, no owner counts as down."""
 
 
-def range_severity(layout: RingLayout, index: int, live: int) -> int:
-    """Return the severity level of a range that has `live` owners up.
+def range_severity(layout: RingLayout, range_index: int, live_owners: int) -> int:
+    """Return the severity level of a range that has `live_owners` owners up.
 
     The level is 2 if the range has no quorum or no live owner. Otherwise, it is 1 if some owners
     are down, and 0 if all owners are up.
     """
-    return 2 if live < max(1, layout.quorum) else int(live < len(layout.owners[index]))
+    return (
+        2
+        if live_owners < max(1, layout.quorum)
+        else int(live_owners < len(layout.owners[range_index]))
+    )
 
 
 def ring_availability(
@@ -151,23 +156,27 @@ def ring_availability(
     members are nodes of the cluster, all owners are considered up. During a network split, the
     result describes the side of the node `seen_from`, or by default the worst side.
     """
-    members, membership = frozenset(layout.members), agreement(view, now)
+    members, membership = frozenset(layout.members), member_agreement(view, now)
     if is_adapter_detached(view):
-        return _availability(layout, members, ())._replace(is_known=False)
+        return _compute_availability(layout, members, ())._replace(is_known=False)
     if members.isdisjoint(view.nodes):
-        return _availability(layout, members, ())
+        return _compute_availability(layout, members, ())
     idle = out_of_service_nodes(view)
     views = _VIEWS.get(view, now, lambda: _reachable_peers_by_group(view, membership))
     sides = [side for side in views if not members.isdisjoint(side)]
     if not sides:
-        up = frozenset(node.name for node in _as_replicas(view) if serves(node, membership))
-        return _availability(layout, up - idle, ())
+        up = frozenset(
+            node.name
+            for node in _nodes_ignoring_closed_client_ports(view)
+            if is_serving(node, membership)
+        )
+        return _compute_availability(layout, up - idle, ())
     chosen = [side for side in sides if seen_from in side] or sides
-    states = (_availability(layout, views[side] - idle, side) for side in chosen)
+    states = (_compute_availability(layout, views[side] - idle, side) for side in chosen)
     return max(states, key=lambda state: (state.unserved.fraction, state.critical.fraction))
 
 
-def _as_replicas(view: ClusterView) -> list[NodeView]:
+def _nodes_ignoring_closed_client_ports(view: ClusterView) -> list[NodeView]:
     """Return the nodes. A node that has only closed its client port still responds to its peers."""
     subcodes = traits_of(view.nodes).client_only_subcodes
     closed = {n for t in view.troubles if t.subcode in subcodes for n in t.nodes}
@@ -194,7 +203,11 @@ def _reachable_peers_by_group(
         membership.subjects[n].accusers for n in membership.observers
     ):
         return {}
-    running = {node.name for node in _as_replicas(view) if not node.mute and node.process != "gone"}
+    running = {
+        node.name
+        for node in _nodes_ignoring_closed_client_ports(view)
+        if not node.mute and node.process != "gone"
+    }
     groups: dict[frozenset[NodeId], list[NodeId]] = {}
     for name in membership.observers:
         beliefs = view.nodes[name].beliefs.items()
@@ -204,8 +217,8 @@ def _reachable_peers_by_group(
 
 
 @lru_cache(maxsize=256)
-def _availability(
-    layout: RingLayout, up: frozenset[NodeId], side: tuple[NodeId, ...]
+def _compute_availability(
+    layout: RingLayout, up: frozenset[NodeId], split_side: tuple[NodeId, ...]
 ) -> RingAvailability:
     indexes = {index for index, name in enumerate(layout.members) if name in up}
     live, lengths = tuple(map(len, map(indexes.intersection, layout.owners))), range_lengths(layout)
@@ -217,7 +230,13 @@ def _availability(
 
     down = frozenset(layout.members) - up
     return RingAvailability(
-        live, extent(levels, 0), extent(levels, 1), extent(levels, 2), extent(live, 0), down, side
+        live,
+        extent(levels, 0),
+        extent(levels, 1),
+        extent(levels, 2),
+        extent(live, 0),
+        down,
+        split_side,
     )
 
 
@@ -226,13 +245,13 @@ def _is_system_ring(view: ClusterView, name: str) -> bool:
     return name.startswith(traits_of(view.nodes).internal_prefixes)
 
 
-def _wanted_names(view: ClusterView, name: str) -> list[str]:
-    """Return `name`, followed by the names of the rings that the alarms concern."""
+def _preferred_ring_names(view: ClusterView, selected: str) -> list[str]:
+    """Return `selected`, followed by the names of the rings that the alarms concern."""
     alarms = (finding for finding in view.troubles if finding.alarm)
-    return [name, *(ring for alarm in alarms for ring in alarm.rings)]
+    return [selected, *(ring for alarm in alarms for ring in alarm.rings)]
 
 
-def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
+def ring_to_display(view: ClusterView, now: int, selected: str) -> ObservedRing | None:
     """Return the ring with the given name, or None if there are no rings.
 
     If no ring has that name, return the ring that the first alarm concerns, or otherwise the ring
@@ -248,26 +267,31 @@ def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
         has_user_data = not all(_is_system_ring(view, each) for each in ring.names)
         return (
             state.unserved.ranges > 0, fails, fails and has_user_data, state.critical.fraction,
-            not ring.agreed, state.degraded.ranges > 0, has_user_data,
+            not ring.all_nodes_agree, state.degraded.ranges > 0, has_user_data,
         )  # fmt: skip
 
-    named = (ring for each in _wanted_names(view, name) for ring in rings if each in ring.names)
+    named = (
+        ring
+        for each in _preferred_ring_names(view, selected)
+        for ring in rings
+        if each in ring.names
+    )
     return next(named, None) or max(rings, key=ring_priority_key)
 
 
-def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
+def ring_name(view: ClusterView, ring: ObservedRing, preferred: str = "") -> str:
     """Return the name that represents a set of rings with equal layouts.
 
-    The first choice is `name`, the second a ring that an alarm concerns, and the third a ring with
+    The first choice is `preferred`, the second a ring that an alarm concerns, and the third a ring with
     user data.
     """
-    wanted = (each for each in _wanted_names(view, name) if each in ring.names)
+    wanted = (each for each in _preferred_ring_names(view, preferred) if each in ring.names)
     return next(wanted, "") or min(ring.names, key=lambda each: _is_system_ring(view, each))
 
 
-def adjacent_ring(view: ClusterView, now: int, name: str, step: int) -> str:
+def adjacent_ring_name(view: ClusterView, now: int, selected: str, step: int) -> str:
     """Return the name of the ring after or before the shown ring."""
-    rings, ring = view.observed.rings, shown_ring(view, now, name)
+    rings, ring = view.observed.rings, ring_to_display(view, now, selected)
     return ring_name(view, rings[(rings.index(ring) + step) % len(rings)]) if ring else ""
 
 
@@ -293,7 +317,7 @@ def place_key(layout: RingLayout, key: str) -> KeyPlacement | None:
     return KeyPlacement(position, index, owners_of(layout, index))
 
 
-def key_problem(view: ClusterView, layout: RingLayout, key: str) -> str:
+def invalid_key_reason(view: ClusterView, layout: RingLayout, key: str) -> str:
     """Return the reason why a ring can't store `key`, or an empty string."""
     function, encoded = KEY_HASHES.get(layout.hash_function), key.encode(errors="surrogateescape")
     if function is None:
@@ -328,10 +352,10 @@ def format_range(layout: RingLayout, index: int) -> str:
 def group_nodes(group: ObservedGroup) -> list[NodeId]:
     """Return the nodes that report a group or are listed in the group, in natural sort order."""
     names = {n for each in group.opinions for n in (*each.observers, *each.members, *each.down)}
-    return sorted(names, key=natural_order)
+    return sorted(names, key=natural_sort_key)
 
 
-def group_state(opinion: GroupOpinion, name: NodeId) -> str:
+def member_state_in_group(opinion: GroupOpinion, name: NodeId) -> str:
     """Return "member", "down" or "absent" for a node in one view of a group."""
     return "member" if name in opinion.members else "down" if name in opinion.down else "absent"
 
@@ -361,16 +385,18 @@ _PROCESS_LISTS: Final = IdentityCache[ProcessList](4)
 
 
 def list_named_processes(view: ClusterView, now: int) -> ProcessList:
-    membership, processes = agreement(view, now), view.observed.processes
+    membership, processes = member_agreement(view, now), view.observed.processes
     down = frozenset(
         name
         for name, node in view.nodes.items()
-        if not node.connected and not serves(node, membership) and not is_adapter_detached(view)
+        if not node.connected and not is_serving(node, membership) and not is_adapter_detached(view)
     )
-    return _PROCESS_LISTS.get(processes, down, lambda: _process_list(processes, down))
+    return _PROCESS_LISTS.get(processes, down, lambda: _build_process_list(processes, down))
 
 
-def _process_list(processes: tuple[NamedProcess, ...], down: frozenset[NodeId]) -> ProcessList:
+def _build_process_list(
+    processes: tuple[NamedProcess, ...], down: frozenset[NodeId]
+) -> ProcessList:
     instances: dict[tuple[str, str], set[tuple[NodeId, str]]] = {}
     for each in processes:
         if each.node not in down:
@@ -386,7 +412,7 @@ def _process_list(processes: tuple[NamedProcess, ...], down: frozenset[NodeId]) 
 # --- recovery stages -------------------------------------------------------------------------------
 
 
-def stage_progress(stage: RecoveryStage) -> str:
+def stage_progress_text(stage: RecoveryStage) -> str:
     """Format a stage's progress, such as "12 of 25 processes".
 
     Return an empty string if the stage has no counts.

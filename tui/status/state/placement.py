@@ -8,12 +8,17 @@ from enum import IntEnum
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.stranded import still_stranded
+from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.store.ring import Ring, key_hash, partition_of
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import Agreement
-from tui.status.state.coverage import serves, serving_members_by_side, side_ring, side_with_most
+from tui.status.state.coverage import (
+    is_serving,
+    ring_of_split_side,
+    serving_indexes_by_side,
+    side_with_most_owners,
+)
 from tui.status.state.system import engine_info, traits_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -59,8 +64,8 @@ def stranded_partitions(view: ClusterView, membership: Agreement) -> dict[NodeId
         incident.subject: partitions
         for incident in view.incidents
         if incident.stranded
-        and membership.state(incident.subject) not in (None, MemberState.LEFT)
-        and (partitions := still_stranded(incident, view.incidents))
+        and membership.majority_state(incident.subject) not in (None, MemberState.LEFT)
+        and (partitions := unavailable_partitions(incident, view.incidents))
     }
 
 
@@ -71,29 +76,29 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
     """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     if membership.network_groups and not ring.led:
-        groups = serving_members_by_side(ring, view.nodes, membership)
+        groups = serving_indexes_by_side(ring, view.nodes, membership)
     else:
-        groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
+        groups = (frozenset(index for index, node in nodes if is_serving(node, membership)),)
     stranded = frozenset(p for each in stranded_partitions(view, membership).values() for p in each)
-    return _rate_partitions(
-        view, ring, groups, _divided_partitions(view, ring, membership), stranded
+    return _compute_ring_health(
+        view, ring, groups, _partitions_spanning_split(view, ring, membership), stranded
     )
 
 
-def side_health(view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]) -> RingHealth:
+def ring_health_on_side(view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]) -> RingHealth:
     """Rate every partition by the replicas that one side of a split can reach."""
     reachable = frozenset(index for index, name in enumerate(ring.members) if name in side)
-    return _rate_partitions(view, ring, (reachable,), frozenset(), frozenset())
+    return _compute_ring_health(view, ring, (reachable,), frozenset(), frozenset())
 
 
-def _rate_partitions(
+def _compute_ring_health(
     view: ClusterView,
     ring: RingTable,
-    groups: tuple[frozenset[int], ...],
-    divided: frozenset[int],
-    stranded: frozenset[int],
+    indexes_by_side: tuple[frozenset[int], ...],
+    split_partitions: frozenset[int],
+    lost_partitions: frozenset[int],
 ) -> RingHealth:
-    """Rate the partitions. Each of `groups` has the indexes of members that reach each other."""
+    """Rate the partitions. Each of `indexes_by_side` has the indexes of members that reach each other."""
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
@@ -102,24 +107,33 @@ def _rate_partitions(
         partitions: list[Health] = []
         for partition, owners in enumerate(ring.owners):
             complete = [owner for owner in owners if (owner, partition) not in filling]
-            side = side_with_most(complete, groups)
+            side = side_with_most_owners(complete, indexes_by_side)
             up = sum(owner in side for owner in complete)
             available = bool(owners) and owners[0] in side if ring.led else up >= quorum
-            missing = Health.DEGRADED if up < len(owners) or partition in divided else Health.FULL
-            partitions.append(
-                missing if available and partition not in stranded else Health.CRITICAL
+            missing = (
+                Health.DEGRADED
+                if up < len(owners) or partition in split_partitions
+                else Health.FULL
             )
-        return RingHealth(tuple(partitions), quorum, len(divided))
+            partitions.append(
+                missing if available and partition not in lost_partitions else Health.CRITICAL
+            )
+        return RingHealth(tuple(partitions), quorum, len(split_partitions))
 
-    return _HEALTH.get(ring, (groups, filling, quorum, divided, stranded), compute_health)
+    return _HEALTH.get(
+        ring, (indexes_by_side, filling, quorum, split_partitions, lost_partitions), compute_health
+    )
 
 
-def _divided_partitions(
+def _partitions_spanning_split(
     view: ClusterView, ring: RingTable, membership: Agreement
 ) -> frozenset[int]:
     seen, divided = set[int](), set[int]()
     if membership.network_groups and not ring.led:
-        rings = [side_ring(view.nodes, side, view.at) or ring for side in membership.network_groups]
+        rings = [
+            ring_of_split_side(view.nodes, side, view.at) or ring
+            for side in membership.network_groups
+        ]
         owned = [partitions_by_node(each) for each in rings]
         for side in membership.network_groups:
             stored = {p for each in owned for name in side for p in each.get(name, ())}
@@ -136,7 +150,7 @@ def owned_partitions(
     """
     owned = partitions_by_node(ring)
     for side in () if ring.led else membership.network_groups:
-        own = partitions_by_node(side_ring(view.nodes, side, view.at) or ring)
+        own = partitions_by_node(ring_of_split_side(view.nodes, side, view.at) or ring)
         owned = owned | {name: own[name] for name in side if name in own}
     return owned
 
@@ -184,7 +198,7 @@ class RingMove(NamedTuple):
 _MOVES: Final = IdentityCache[RingMove | None](8)
 
 
-def recent_move(view: ClusterView, ring: RingTable, now: int) -> RingMove | None:
+def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingMove | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
     `MOVE_SHOWN_US`. A node that has just joined has another predecessor, so the commonest is used.
     Nothing has moved if a restarted or lagging node only adopts the ring that most nodes had.
@@ -196,7 +210,7 @@ def recent_move(view: ClusterView, ring: RingTable, now: int) -> RingMove | None
         return None
     votes = Counter(each.digest for each in earlier)
     before = max(earlier, key=lambda each: (votes[each.digest], len(each.members)))
-    return _MOVES.of((before, ring), None, lambda: _compare_rings(before, ring))
+    return _MOVES.get_for_all((before, ring), None, lambda: _compare_rings(before, ring))
 
 
 def _compare_rings(before: RingTable, after: RingTable) -> RingMove | None:
@@ -243,7 +257,7 @@ def master_ranges(ring: RingTable) -> list[MasterRange]:
     return _RANGES.get(ring, None, build_ranges)
 
 
-def slot_range(ring: RingTable, partition: int) -> str:
+def format_slot_range(ring: RingTable, partition: int) -> str:
     """Return the hash slots of a partition, such as "64-127"."""
     size = ring.slots // ring.partitions
     return f"{partition * size}-{partition * size + size - 1}"
@@ -288,7 +302,7 @@ def locate_key(view: ClusterView, ring: RingTable, key: str) -> Location | None:
 _RINGS: Final = IdentityCache[Ring](4)
 
 
-def fallbacks(ring: RingTable, partition: int) -> tuple[NodeId, ...]:
+def hint_fallback_nodes(ring: RingTable, partition: int) -> tuple[NodeId, ...]:
     """Return the members that don't own a partition, in the order in which they accept its hints."""
 
     def build_ring() -> Ring:

@@ -12,17 +12,17 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from cluster.values.evidence import Evidence, Requirement
-from cluster.values.members import NOBODY, NodeId, natural_order
+from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
-from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import common_ring, has_left, refuses_writes, serves
+from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.coverage import common_ring, has_left, is_serving, refuses_writes
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.view.format import counted
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
-from tui.view.ring_ranges import below
+from tui.view.ring_ranges import degraded_count_and_share
 
 _LAYOUTS: Final = IdentityCache[tuple[RingLayout, RingLayout]](8)
 _VOLATILE: Final = IdentityCache[Counter[NodeId]](4)
@@ -37,19 +37,23 @@ class Shortfall(NamedTuple):
     fraction: float | None = None
 
 
-def shortfalls(evidence: Evidence, stopped: Collection[NodeId] = ()) -> list[Shortfall]:
+def unmet_requirements(evidence: Evidence, stopped: Collection[NodeId] = ()) -> list[Shortfall]:
     """Return the requirements that aren't met if the `stopped` nodes are down."""
     found: list[Shortfall] = []
     for each in evidence.requirements:
         usable = {*each.nodes}.difference(stopped)
         if each.ring is None:
             found += [Shortfall(each)] if len(usable) < each.needed else []
-        elif (affected := below(each.ring, {*each.ring.members} - usable, each.needed))[0]:
+        elif (
+            affected := degraded_count_and_share(
+                each.ring, {*each.ring.members} - usable, each.needed
+            )
+        )[0]:
             found.append(Shortfall(each, *affected))
     return found
 
 
-class Margin(NamedTuple):
+class FaultTolerance(NamedTuple):
     """How many failures a cluster tolerates, apart from its operations in progress."""
 
     unmet: tuple[Shortfall, ...]
@@ -62,7 +66,7 @@ class Margin(NamedTuple):
 
 
 @lru_cache(maxsize=8)
-def margin(evidence: Evidence) -> Margin:
+def fault_tolerance(evidence: Evidence) -> FaultTolerance:
     """Return the requirements that aren't met, and those that one failure would break."""
     critical: set[NodeId] = set()
     fragile: dict[str, None] = {}
@@ -79,27 +83,29 @@ def margin(evidence: Evidence) -> Margin:
             if group and len(group) == each.needed:
                 critical |= group
                 fragile[each.subject] = None
-    return Margin(
-        tuple(each for each in shortfalls(evidence) if each.requirement.kind != "operation"),
-        tuple(sorted(critical, key=natural_order)),
+    return FaultTolerance(
+        tuple(
+            each for each in unmet_requirements(evidence) if each.requirement.kind != "operation"
+        ),
+        tuple(sorted(critical, key=natural_sort_key)),
         tuple(fragile),
         tuple(each.subject for each in evidence.requirements if each.kind == "operation"),
     )
 
 
-def evidence_of(view: ClusterView, now: int) -> Evidence:
+def health_evidence(view: ClusterView, now: int) -> Evidence:
     """Return the evidence about a cluster. It has no members if nothing was verified."""
     if engine_info(view) is not None:
         return view.observed.evidence or Evidence(())
-    membership, ring = agreement(view, now), common_ring(view.nodes, now)
+    membership, ring = member_agreement(view, now), common_ring(view.nodes, now)
     if ring is None or not membership.observers:
         return Evidence(())
     members = [node for node in view.nodes.values() if not has_left(node, membership)]
-    up = [node for node in members if serves(node, membership)]
+    up = [node for node in members if is_serving(node, membership)]
     requirements = (
         *_storage_requirements(view, now, ring, up),
         *_room_requirements(view, membership),
-        *_operations(up),
+        *_drain_and_transfer_requirements(up),
     )
     return Evidence(tuple(node.name for node in members), requirements)
 
@@ -114,7 +120,9 @@ def _storage_requirements(
     writable = [node for node in up if not refuses_writes(node, now)]
     owners = tuple(node.name for node in writable if node.name in ring.members)
     filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
-    complete, moving = _LAYOUTS.get(ring, filling, lambda: _layouts(ring, dict(filling)))
+    complete, moving = _LAYOUTS.get(
+        ring, filling, lambda: _complete_and_moving_layouts(ring, dict(filling))
+    )
     leader = master[0] if master else NOBODY
     match architecture_of(view):
         case "masterless":
@@ -144,13 +152,13 @@ def _storage_requirements(
             yield Requirement("quorum", "the majority of voters", usable, needed, leader=leader)
 
 
-def _layouts(
-    ring: RingTable, filling: dict[NodeId, tuple[int, ...]]
+def _complete_and_moving_layouts(
+    ring: RingTable, receiving: dict[NodeId, tuple[int, ...]]
 ) -> tuple[RingLayout, RingLayout]:
     """Return the owners that have all of a partition's data: for every partition, and for the
     partitions in transfer. In the second layout, all members count for any other partition.
     """
-    incoming = [frozenset(filling.get(name, ())) for name in ring.members]
+    incoming = [frozenset(receiving.get(name, ())) for name in ring.members]
     complete = [tuple(o for o in row if p not in incoming[o]) for p, row in enumerate(ring.owners)]
     everyone = tuple(range(len(ring.members)))
     moving = [row if row != ring.owners[p] else everyone for p, row in enumerate(complete)]
@@ -159,12 +167,12 @@ def _layouts(
     def layout(owners: list[tuple[int, ...]]) -> RingLayout:
         return RingLayout(ring.members, ends, tuple(owners), 0, ring.partitions - 1, terms=terms)
 
-    return layout(complete), layout(moving) if filling else RingLayout((), (), ())
+    return layout(complete), layout(moving) if receiving else RingLayout((), (), ())
 
 
 def _room_requirements(view: ClusterView, membership: Agreement) -> Iterator[Requirement]:
     """Yield a requirement for the rooms of each node. Only a checkpoint survives the node."""
-    volatile = _VOLATILE.get(view.rooms.by_name, None, lambda: _count_volatile_rooms(view))
+    volatile = _VOLATILE.get(view.rooms.by_name, None, lambda: _count_in_memory_rooms(view))
     for name in membership.observers:
         if count := volatile[name]:
             subject = f"the state of {counted(count, 'room')} without checkpoints on {name}"
@@ -173,14 +181,14 @@ def _room_requirements(view: ClusterView, membership: Agreement) -> Iterator[Req
             yield Requirement("data", f"the rooms on {name}", membership.observers, leader=name)
 
 
-def _count_volatile_rooms(view: ClusterView) -> Counter[NodeId]:
+def _count_in_memory_rooms(view: ClusterView) -> Counter[NodeId]:
     rooms = (room for room in view.rooms.by_name.values() if room.keep in ("memory", "heir"))
     return Counter(instance.node for room in rooms for instance in room.instances)
 
 
-def _operations(up: list[NodeView]) -> Iterator[Requirement]:
+def _drain_and_transfer_requirements(live_nodes: list[NodeView]) -> Iterator[Requirement]:
     """Yield the drains and transfers in progress. A transfer doesn't need a particular source."""
-    for node in up:
+    for node in live_nodes:
         if node.drain is not None and not node.drain.done:
             yield Requirement("operation", f"the drain of {node.name}", (node.name,))
         if node.filling:

@@ -6,8 +6,8 @@ from typing import Literal, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.status.state.agreement import agreement
-from tui.status.state.coverage import side_ring
+from tui.status.state.agreement import member_agreement
+from tui.status.state.coverage import ring_of_split_side
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.placement import write_and_read_quorums
 from tui.status.state.system import engine_info
@@ -16,7 +16,7 @@ from tui.view.model import ClusterView
 Service = Literal["writes", "no-quorum", "no-master"]
 
 
-class Side(NamedTuple):
+class SplitSide(NamedTuple):
     nodes: tuple[NodeId, ...]
     ring: RingTable | None
     """The ring that most nodes of this side use."""
@@ -27,13 +27,13 @@ class Side(NamedTuple):
     """Number of hints that the side holds for nodes that it can't reach."""
 
 
-def network_sides(view: ClusterView, now: int) -> list[Side]:
+def network_sides(view: ClusterView, now: int) -> list[SplitSide]:
     """Return the sides of a split masterless cluster of any architecture, the smallest first."""
-    groups = agreement(view, now).network_groups if engine_info(view) is None else ()
-    return [_side(view, now, group) for group in sorted(groups, key=len)]
+    groups = member_agreement(view, now).network_groups if engine_info(view) is None else ()
+    return [_build_split_side(view, now, group) for group in sorted(groups, key=len)]
 
 
-def _side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> Side:
+def _build_split_side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> SplitSide:
     kind = architecture_of(view)
     master = next((name for name in leaders(view, now) if name in nodes), None)
     service: Service = "writes"
@@ -42,7 +42,7 @@ def _side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> Side:
     elif kind != "masterless" and master is None:
         service = "no-master"
     hints = sum(h.count for name in nodes for h in view.nodes[name].hints if h.target not in nodes)
-    return Side(nodes, side_ring(view.nodes, nodes, now), service, master, hints)
+    return SplitSide(nodes, ring_of_split_side(view.nodes, nodes, now), service, master, hints)
 
 
 def one_way_cuts(view: ClusterView) -> list[tuple[NodeId, NodeId]]:

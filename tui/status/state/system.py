@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal
 
+from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo, ReportedFigure
@@ -58,7 +59,7 @@ def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)
 
 
-def is_launched(view: ClusterView) -> bool:
+def is_locally_managed(view: ClusterView) -> bool:
     """Return whether masterless runs the nodes of an external system."""
     return traits_of(view.nodes).launched
 
@@ -66,13 +67,13 @@ def is_launched(view: ClusterView) -> bool:
 def has_left(view: ClusterView, name: NodeId) -> bool:
     """Return whether a node has left on purpose. Only its peers report that of a launched node."""
     node = view.nodes.get(name)
-    if node is None or node.departed or not is_launched(view):
+    if node is None or node.departed or not is_locally_managed(view):
         return node is not None and node.departed
     beliefs = (peer.beliefs.get(name) for peer in view.nodes.values() if peer.connected)
     return node.process == "gone" and any(b and b.state is MemberState.LEFT for b in beliefs)
 
 
-def word_for_dead(node: NodeView | None) -> Literal["dead", "paused", "silent"]:
+def dead_node_label(node: NodeView | None) -> Literal["dead", "paused", "silent"]:
     """Return the state of a node that its peers consider dead.
 
     A launched node isn't called dead while masterless knows that its process exists.
@@ -90,13 +91,13 @@ def has_suspect_state(view: ClusterView) -> bool:
     return engine is None or engine.suspects
 
 
-def reports(view: ClusterView, metric: ReportedFigure) -> bool:
+def reports_metric(view: ClusterView, metric: ReportedFigure) -> bool:
     """Return whether the cluster reports the given metric."""
     engine = engine_info(view)
     return engine is None or metric in engine.metrics
 
 
-def first_poll_at(view: ClusterView) -> int:
+def first_poll_at(view: ClusterView) -> TimeUs:
     """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
     return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
 

@@ -15,12 +15,12 @@ class MessageLabels(NamedTuple):
     reply: bool = False
 
 
-def _request_labels(labels: str, topic: str, *explanation: str) -> MessageLabels:
-    return MessageLabels(tuple(labels.split("|")), topic, explanation)
+def _request_labels(label_variants: str, mechanism: str, *explanation: str) -> MessageLabels:
+    return MessageLabels(tuple(label_variants.split("|")), mechanism, explanation)
 
 
-def _reply_labels(labels: str, topic: str, *explanation: str) -> MessageLabels:
-    return MessageLabels(tuple(labels.split("|")), topic, explanation, reply=True)
+def _reply_labels(label_variants: str, mechanism: str, *explanation: str) -> MessageLabels:
+    return MessageLabels(tuple(label_variants.split("|")), mechanism, explanation, reply=True)
 
 
 # fmt: off

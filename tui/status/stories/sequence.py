@@ -30,7 +30,7 @@ from cluster.facts import (
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
 from tui.status.stories.message_terms import labels_for_message_kind
-from tui.status.stories.story import LEARNERS_MAX, MessageArrow, Story
+from tui.status.stories.story import LEARNERS_MAX, CausalTrace, MessageArrow
 from tui.view.format import counted, joined, latency
 from tui.view.key_operation import STALE_CAUSES, KeyOperation, describe_missed_write
 from tui.view.memo import IdentityCache
@@ -81,7 +81,7 @@ _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 
 
 def sequence_diagram_of(
-    story: Story, view: ClusterView, stale_read: KeyOperation | None = None
+    story: CausalTrace, view: ClusterView, stale_read: KeyOperation | None = None
 ) -> SequenceDiagram:
     """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster.
     `stale_read` is the operation that the trace shows, if it is a stale read.
@@ -115,16 +115,18 @@ def _mark_as_stale(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiag
     return replace(diagram, rows=tuple(rows))
 
 
-def _build_diagram(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
+def _build_diagram(
+    story: CausalTrace, architecture: ArchitectureName, is_external: bool
+) -> SequenceDiagram:
     if story.subject == "accusation":
-        rows, roles = tuple(_failure_detection_rows(story, polled)), {}
+        rows, roles = tuple(_failure_detection_rows(story, is_external)), {}
     else:
         operation = _OperationRowBuilder(story, architecture)
-        rows, roles = tuple(operation.build_rows()), operation.roles()
+        rows, roles = tuple(operation.build_rows()), operation.node_roles()
     return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in story.steps))
 
 
-def has_client_request(story: Story) -> bool:
+def has_client_request(story: CausalTrace) -> bool:
     """Return whether the trace of an operation includes the client's request. It doesn't if the
     request came through another node that did not trace it.
     """
@@ -161,15 +163,15 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
 
 
 def _annotation_row(
-    fact: Fact, shape: RowShape, labels: tuple[str, ...], role: str, topic: str, *explanation: str
+    fact: Fact, shape: RowShape, labels: tuple[str, ...], colour: str, title: str, *explanation: str
 ) -> SequenceRow:
-    return SequenceRow(fact, shape, fact.node, fact.node, labels, role, topic, explanation)
+    return SequenceRow(fact, shape, fact.node, fact.node, labels, colour, title, explanation)
 
 
 class _OperationRowBuilder:
     """Builds the rows of a client operation or of a background exchange."""
 
-    def __init__(self, story: Story, architecture: ArchitectureName) -> None:
+    def __init__(self, story: CausalTrace, architecture: ArchitectureName) -> None:
         self._story = story
         self._architecture = architecture
         self._arrows = {arrow.sent: arrow for arrow in story.arrows}
@@ -197,7 +199,7 @@ class _OperationRowBuilder:
                 case _:
                     pass
 
-    def roles(self) -> dict[NodeId, str]:
+    def node_roles(self) -> dict[NodeId, str]:
         if self._story.subject != "operation":
             return {}
         masterless = self._architecture == "masterless"
@@ -222,13 +224,13 @@ class _OperationRowBuilder:
                 case OperationStarted() as request if fact.id == self._story.root:
                     yield self._request_row(fact, request)
                 case MessageSent():
-                    yield self._node_message_row(fact, self._arrows[fact.id], decided=decided)
+                    yield self._node_message_row(fact, self._arrows[fact.id], after_outcome=decided)
                 case OperationFinished() if fact.node in working and not decided:
                     working.remove(fact.node)  # The master reports the outcome.
                 case OperationFinished() as result:
                     if fact.node == self._coordinator:
                         decided = True
-                        yield from self._untraced_replicas(fact, result)
+                        yield from self._untraced_replica_rows(fact, result)
                         yield self._outcome_row(fact, result)
                     elif fact.node in replicating:  # An attempt whose result was lost or late.
                         yield self._outcome_row(fact, result)
@@ -253,7 +255,9 @@ class _OperationRowBuilder:
         text = f"A client sends {labels[0]} to {fact.node}.", *placement
         return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
 
-    def _node_message_row(self, fact: Fact, arrow: MessageArrow, *, decided: bool) -> SequenceRow:
+    def _node_message_row(
+        self, fact: Fact, arrow: MessageArrow, *, after_outcome: bool
+    ) -> SequenceRow:
         row = _message_row(fact, arrow)
         if arrow.kind == "replicawrite" and arrow.to in self._hints:
             absent = self._hints[arrow.to]
@@ -287,7 +291,7 @@ class _OperationRowBuilder:
         if arrow.kind == "replicawritten":
             if fact.node in self._hints:
                 row = replace(row, labels=("hint stored", "ack"))
-            if decided and not arrow.lost:
+            if after_outcome and not arrow.lost:
                 text = (
                     f"{fact.node} acknowledges the write after {arrow.to} has responded.",
                     "The client did not have to wait for this node.",
@@ -335,7 +339,9 @@ class _OperationRowBuilder:
         labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
         return _annotation_row(fact, "decision", labels, "good", "Quorum", *text)
 
-    def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
+    def _untraced_replica_rows(
+        self, fact: Fact, result: OperationFinished
+    ) -> Iterator[SequenceRow]:
         """Yield a diagram note about replicas that are missing from the trace. These are replicas
         that the master lists in its result, but to which no traced request was sent.
         """
@@ -403,7 +409,7 @@ def _outcome_colour_role(result: OperationFinished) -> str:
     return "good" if result.outcome in ("ok", "absent") else "bad"
 
 
-def _failure_detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
+def _failure_detection_rows(story: CausalTrace, is_external: bool) -> Iterator[SequenceRow]:
     """Yield the rows of a sequence diagram that shows how a node's failure was detected.
 
     The rows show the first missed probe, the messages, and the first and last node to report each
@@ -430,10 +436,10 @@ def _failure_detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]
                 yield _annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_state_change_row(fact, claim.name, claim.state)
-                yield _with_polling_note(row, [fact], claim) if polled else row
+                yield _with_polling_note(row, [fact], claim) if is_external else row
             case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
                 row = _last_state_change_row(changes[claim.state], claim.name, claim.state)
-                if polled:
+                if is_external:
                     row = replace(row, labels=row.labels[1:])
                     row = _with_polling_note(row, changes[claim.state], claim)
                 yield row
@@ -441,13 +447,13 @@ def _failure_detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]
                 pass
 
 
-def _with_polling_note(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
+def _with_polling_note(row: SequenceRow, changes: list[Fact], member: Claim) -> SequenceRow:
     """Return a diagram row with a note that its membership change was found by polling.
 
     An external system doesn't report how or exactly when such a change happened.
     """
     text = (
-        f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}.",
+        f"{joined([fact.node for fact in changes])} reported {member.name} as {member.state.label}.",
         "The time is that of the poll that found the change.",
     )
     return replace(row, explanation=text)
@@ -475,7 +481,7 @@ def _last_state_change_row(changes: list[Fact], subject: NodeId, state: MemberSt
     delay = latency(max(fact.at for fact in changes) - min(fact.at for fact in changes))
     count = f"{len(changes)}{'+' if len(changes) >= LEARNERS_MAX else ''}"
     nodes = joined([fact.node for fact in changes])
-    text = (f"{nodes} marked {subject} as {state.word} within {delay} of each other.",)
-    labels = (f"{state.word} on {count} nodes, {delay} later", f"{state.word} on {count} nodes")
+    text = (f"{nodes} marked {subject} as {state.label} within {delay} of each other.",)
+    labels = (f"{state.label} on {count} nodes, {delay} later", f"{state.label} on {count} nodes")
     role = "warn" if state is MemberState.SUSPECT else "bad"
     return _annotation_row(last, "note", labels, role, "Agreement", *text)

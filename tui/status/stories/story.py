@@ -17,6 +17,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FactId,
@@ -61,7 +62,7 @@ SLOT_US: Final = 5_000_000
 StoryKind = Literal["operation", "accusation", "exchange"]
 
 
-class StoryTopic(Struct, frozen=True):
+class TraceFilter(Struct, frozen=True):
     """A filter for traces. It selects either the operations on one key, or the failure detections
     of one node.
     """
@@ -88,7 +89,7 @@ class TraceStep(Struct, frozen=True):
         return self.fact.id
 
     @property
-    def order(self) -> tuple[int, NodeId, int]:
+    def causal_sort_key(self) -> tuple[int, NodeId, int]:
         """Sort key that puts causes before effects, regardless of the wall clocks."""
         return self.fact.hlc, self.fact.node, self.fact.seq
 
@@ -108,7 +109,7 @@ class MessageArrow(Struct, frozen=True):
     """Whether the message is presumed lost. A message that is neither received nor lost is in flight."""
 
 
-class Story(Struct, frozen=True):
+class CausalTrace(Struct, frozen=True):
     """The trace of one operation, failure detection or background exchange, with its events in
     causal order.
     """
@@ -124,7 +125,7 @@ class Story(Struct, frozen=True):
     """Number of steps that were omitted because they exceed `STEPS_MAX`."""
 
     @property
-    def began(self) -> int:
+    def began(self) -> TimeUs:
         """Start time, by the clock of the first step's node."""
         return self.steps[0].fact.at
 
@@ -150,26 +151,26 @@ class Story(Struct, frozen=True):
             if name not in seen
         )
 
-    def step(self, name: FactId | None) -> TraceStep | None:
+    def find_step(self, step_id: FactId | None) -> TraceStep | None:
         steps = _STEPS.get(self.steps, None, lambda: {step.id: step for step in self.steps})
-        return steps.get(name) if name is not None else None
+        return steps.get(step_id) if step_id is not None else None
 
-    def path(self, name: FactId) -> frozenset[FactId]:
+    def causes_and_effects(self, step_id: FactId) -> frozenset[FactId]:
         """Return the IDs of a step and of all its direct and indirect causes and effects."""
-        return frozenset(self.before(name) | self.after(name))
+        return frozenset(self.transitive_causes(step_id) | self.transitive_effects(step_id))
 
-    def before(self, name: FactId) -> set[FactId]:
+    def transitive_causes(self, step_id: FactId) -> set[FactId]:
         """Return the IDs of a step and of all its direct and indirect causes."""
         causes = {step.id: step.causes for step in self.steps}
-        return _transitive_closure(name, causes)
+        return _transitive_closure(step_id, causes)
 
-    def after(self, name: FactId) -> set[FactId]:
+    def transitive_effects(self, step_id: FactId) -> set[FactId]:
         """Return the IDs of a step and of all its direct and indirect effects."""
         effects: dict[FactId, list[FactId]] = {}
         for step in self.steps:
             for cause in step.causes:
                 effects.setdefault(cause, []).append(step.id)
-        return _transitive_closure(name, effects)
+        return _transitive_closure(step_id, effects)
 
 
 def _transitive_closure(start: FactId, links: Mapping[FactId, Sequence[FactId]]) -> set[FactId]:
@@ -186,7 +187,7 @@ def _transitive_closure(start: FactId, links: Mapping[FactId, Sequence[FactId]])
 # --- building a story ----------------------------------------------------------------------------
 
 
-def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
+def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
     """Build the trace of the operation, failure detection or background exchange that starts with
     the event `root`.
     """
@@ -219,7 +220,9 @@ def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
                 known = [f for (node, _, _), f in learned.items() if node == fact.node]
                 causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
         steps.append(TraceStep(fact, causes, inferred))
-    return Story(subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept))
+    return CausalTrace(
+        subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept)
+    )
 
 
 def _find_message_arrival(index: TraceIndex, sent: Fact) -> Fact | None:
@@ -254,7 +257,7 @@ def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> 
     for fact in reports:
         match fact.payload:
             case MemberChanged(claim=claim):
-                first.setdefault((fact.node, claim.state.word), fact)
+                first.setdefault((fact.node, claim.state.label), fact)
             case ProbeMissed():
                 first.setdefault((fact.node, "missed"), fact)
             case SuspicionRaised(accuser=accuser) if accuser == fact.node:
@@ -298,24 +301,24 @@ def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
 # --- selecting a story ---------------------------------------------------------------------------
 
 
-def filter_for_trace(story: Story) -> StoryTopic:
+def filter_for_trace(story: CausalTrace) -> TraceFilter:
     operation = story.subject == "operation"
-    return StoryTopic(story.subject, story.key if operation else story.about)
+    return TraceFilter(story.subject, story.key if operation else story.about)
 
 
-def story_roots(
-    index: TraceIndex, now: int, count: int = BROWSABLE_MAX, topic: StoryTopic | None = None
+def trace_roots(
+    index: TraceIndex, now: int, limit: int = BROWSABLE_MAX, matching: TraceFilter | None = None
 ) -> list[Fact]:
     """Return the first event of each of the latest traces up to `now`, newest first.
 
     A forwarded operation belongs to the trace of the node that received the client's request.
     """
     roots: list[Fact] = []
-    for fact in index.operations():
-        if len(roots) >= count:
+    for fact in index.operation_starts():
+        if len(roots) >= limit:
             break
         key = fact.payload.key if isinstance(fact.payload, OperationStarted) else None
-        matches = topic is None or (topic.subject == "operation" and topic.name == key)
+        matches = matching is None or (matching.subject == "operation" and matching.name == key)
         if fact.at <= now and matches and not any(index.causes(fact)):
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}
@@ -326,31 +329,33 @@ def story_roots(
         if accusations.get(subject, fact).at - fact.at <= LULL_US:
             accusations[subject] = fact
     roots += [fact for subject, fact in accusations.items()
-              if topic is None or topic == StoryTopic("accusation", subject)]  # fmt: skip
+              if matching is None or matching == TraceFilter("accusation", subject)]  # fmt: skip
     roots.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq), reverse=True)
     return roots
 
 
-def default_trace(index: TraceIndex, now: int) -> Story | None:
+def default_trace(index: TraceIndex, now: int) -> CausalTrace | None:
     """Select the trace to show by default: a recent failure detection if there is one, otherwise a
     recent operation.
 
     The selected operation stays the same for `SLOT_US`.
     """
-    detections = story_roots(index, now - SETTLED_US, 0)
+    detections = trace_roots(index, now - SETTLED_US, 0)
     if detections and now - detections[0].at < FRESH_US:
-        return build_story(index, detections[0], now)
+        return build_trace(index, detections[0], now)
     slot = now // SLOT_US * SLOT_US - SETTLED_US
-    roots = story_roots(index, slot, COMPARED_MAX)
+    roots = trace_roots(index, slot, COMPARED_MAX)
     if not roots:  # The trace has only just started, so use its oldest story.
-        roots = story_roots(index, now - SETTLED_US)[-1:]
-    stories = [build_story(index, fact, now) for fact in roots]
+        roots = trace_roots(index, now - SETTLED_US)[-1:]
+    stories = [build_trace(index, fact, now) for fact in roots]
     return max(
-        stories, key=lambda story: (_display_priority(story), story.steps[0].order), default=None
+        stories,
+        key=lambda story: (_display_priority(story), story.steps[0].causal_sort_key),
+        default=None,
     )
 
 
-def _display_priority(story: Story) -> int:
+def _display_priority(story: CausalTrace) -> int:
     """Return a trace's display priority. Writes that missed a replica rank highest, followed by
     other writes, reads and failure detections.
     """
@@ -384,7 +389,7 @@ SIDE_MESSAGES_MAX: Final = 60
 """Maximum number of unrelated gossip messages to draw, so that they don't obscure the story."""
 
 
-def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[ConcurrentGossip]:
+def concurrent_gossip(index: TraceIndex, story: CausalTrace, now: int) -> list[ConcurrentGossip]:
     """Return the gossip messages that the nodes of a trace exchanged while that trace was in
     progress.
     """
@@ -406,16 +411,16 @@ def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[Concurr
 # --- the results of a story ----------------------------------------------------------------------
 
 
-def operation_kind(story: Story) -> str:
+def operation_kind(story: CausalTrace) -> str:
     """Return the kind of a traced operation, such as "put" or "get", or an empty string if the
     trace is not an operation.
     """
-    root = story.step(story.root)
+    root = story.find_step(story.root)
     request = root.fact.payload if root is not None else None
     return request.kind if isinstance(request, OperationStarted) else ""
 
 
-def operation_result(story: Story) -> OperationFinished | None:
+def operation_result(story: CausalTrace) -> OperationFinished | None:
     """Return the result of a traced operation, as reported by the node that received the request.
     Return None if there is no result yet.
     """
@@ -423,7 +428,7 @@ def operation_result(story: Story) -> OperationFinished | None:
     return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
 
 
-def reported_member_states(story: Story) -> set[MemberState]:
+def reported_member_states(story: CausalTrace) -> set[MemberState]:
     """Return the states that peers reported for the suspected node during a failure detection."""
     payloads = (step.fact.payload for step in story.steps)
     claims = (payload.claim for payload in payloads if isinstance(payload, MemberChanged))

@@ -24,12 +24,12 @@ from tui.status.stories.story import (
     EPISODE_US,
     FRESH_US,
     SETTLED_US,
-    Story,
-    StoryTopic,
-    build_story,
+    CausalTrace,
+    TraceFilter,
+    build_trace,
     operation_kind,
     reported_member_states,
-    story_roots,
+    trace_roots,
 )
 from tui.status.stories.trace_index import TraceIndex, suspected_member
 from tui.view.memo import IdentityCache
@@ -64,13 +64,13 @@ class SavedTraces(Struct, frozen=True):
     """When the trace was last searched. Zero if it never was."""
     key: str = ""
     """The followed key at that time."""
-    user_operations: tuple[Story, ...] = ()
+    user_operations: tuple[CausalTrace, ...] = ()
     """The latest operation of each kind on the keys that the user has followed, oldest first."""
-    detection: Story | None = None
+    detection: CausalTrace | None = None
     """The detection of the latest failure."""
-    first_hint: Story | None = None
+    first_hint: CausalTrace | None = None
     """The first traced write that left a hint for the node of `detection`."""
-    playing: Story | None = None
+    playing: CausalTrace | None = None
     playing_since: int = 0
     speed: float = 1.0
     """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
@@ -82,36 +82,36 @@ class SavedTraces(Struct, frozen=True):
 
 NO_STORIES: Final = SavedTraces()
 _FROM_SCRATCH: Final = IdentityCache[SavedTraces](8)
-_BEST: Final = IdentityCache[Story](8)
+_BEST: Final = IdentityCache[CausalTrace](8)
 
 
 def refresh_saved_traces(
-    retained: SavedTraces, view: ClusterView, now: int, key: str, speed: float | None = None
+    saved: SavedTraces, view: ClusterView, now: int, tracked_key: str, speed: float | None = None
 ) -> SavedTraces:
-    """Return the saved traces, updated to `now`. `key` is the key that the user follows, or an
+    """Return the saved traces, updated to `now`. `tracked_key` is the key that the user follows, or an
     empty string.
     """
-    if speed is not None and speed != retained.speed:
-        retained = replace(retained, speed=speed)
-    recent = key == retained.key and 0 <= now - retained.at < REFRESH_US * min(1.0, retained.speed)
+    if speed is not None and speed != saved.speed:
+        saved = replace(saved, speed=speed)
+    recent = tracked_key == saved.key and 0 <= now - saved.at < REFRESH_US * min(1.0, saved.speed)
     # Facts can arrive while the clock is stopped, as in a paused simulation.
-    awaited = view.facts != retained.facts and (bool(key) or retained.playing is None)
-    if retained.at and recent and not awaited:
-        return retained
-    if not retained.at:
-        memo_key = (now // REFRESH_US, key, retained.speed)
-        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _find_traces_to_save(retained, view, now, key))  # fmt: skip
-    return _find_traces_to_save(retained, view, now, key)
+    awaited = view.facts != saved.facts and (bool(tracked_key) or saved.playing is None)
+    if saved.at and recent and not awaited:
+        return saved
+    if not saved.at:
+        memo_key = (now // REFRESH_US, tracked_key, saved.speed)
+        return _FROM_SCRATCH.get_for_all((view.trace, view.marks), memo_key, lambda: _find_traces_to_save(saved, view, now, tracked_key))  # fmt: skip
+    return _find_traces_to_save(saved, view, now, tracked_key)
 
 
-def count_played_rows(retained: SavedTraces, now: int) -> int:
+def count_played_rows(saved: SavedTraces, now: int) -> int:
     """Return how many diagram rows the playback has reached. The number keeps growing after the
     last row.
     """
-    return int(max(0, now - retained.playing_since) / (ROW_US * retained.speed)) + 1
+    return int(max(0, now - saved.playing_since) / (ROW_US * saved.speed)) + 1
 
 
-def reflects_current_state(story: Story, view: ClusterView) -> bool:
+def reflects_current_state(story: CausalTrace, view: ClusterView) -> bool:
     """Return whether a trace still reflects the cluster's state.
 
     A trace is outdated once a fault, a membership change or a completed recovery has followed its
@@ -124,7 +124,7 @@ def reflects_current_state(story: Story, view: ClusterView) -> bool:
     return max(changes, default=0) <= story.began
 
 
-def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
+def is_suspicion_refuted(story: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
     it any more.
     """
@@ -135,27 +135,25 @@ def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
     return states == {MemberState.ALIVE}
 
 
-def is_caused_by_split(story: Story, retained: SavedTraces) -> bool:
+def is_caused_by_split(story: CausalTrace, saved: SavedTraces) -> bool:
     """Return whether a trace shows a failure detection that the latest network split caused."""
-    return story.subject == "accusation" and 0 < retained.split_at <= story.began
+    return story.subject == "accusation" and 0 < saved.split_at <= story.began
 
 
-def _find_traces_to_save(
-    retained: SavedTraces, view: ClusterView, now: int, key: str
-) -> SavedTraces:
-    yours = retained.user_operations
+def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
+    yours = saved.user_operations
     if key:
-        searched = min(retained.at, now) - RECENT_US if key == retained.key else 0
+        searched = min(saved.at, now) - RECENT_US if key == saved.key else 0
         yours = _user_operation_traces(yours, TraceIndex(view.trace, searched), now, key)
-    detection, first_hint = _detection_and_hint_traces(retained, view, now)
-    playing, since = _next_trace_to_play(retained, yours, view, now, key)
+    detection, first_hint = _failure_and_first_hint_traces(saved, view, now)
+    playing, since = _next_trace_and_start_us(saved, yours, view, now, key)
     split_at = _split_start_us(view, detection, now) if detection is not None else 0
     return SavedTraces(
-        now, key, yours, detection, first_hint, playing, since, retained.speed, view.facts, split_at
+        now, key, yours, detection, first_hint, playing, since, saved.speed, view.facts, split_at
     )
 
 
-def _split_start_us(view: ClusterView, detection: Story, now: int) -> int:
+def _split_start_us(view: ClusterView, detection: CausalTrace, now: int) -> int:
     """Return the start time of the network split that was in effect when a failure detection began.
     Return 0 if the network was not split then.
     """
@@ -167,7 +165,7 @@ def _split_start_us(view: ClusterView, detection: Story, now: int) -> int:
     return 0
 
 
-def _more_complete_trace(old: Story | None, new: Story) -> Story:
+def _more_complete_trace(old: CausalTrace | None, new: CausalTrace) -> CausalTrace:
     """Choose between a saved trace and a newly built one.
 
     The new trace is normally returned. The old trace is kept if both start with the same event and
@@ -179,12 +177,12 @@ def _more_complete_trace(old: Story | None, new: Story) -> Story:
 
 
 def _user_operation_traces(
-    stories: tuple[Story, ...], index: TraceIndex, now: int, key: str
-) -> tuple[Story, ...]:
+    stories: tuple[CausalTrace, ...], index: TraceIndex, now: int, key: str
+) -> tuple[CausalTrace, ...]:
     latest = {(operation_kind(story), story.key): story for story in stories}
-    topic = StoryTopic("operation", format_key(key.encode(errors="replace")))
-    for root in reversed(story_roots(index, now, USER_STORIES_MAX, topic)):
-        story = build_story(index, root, now)
+    topic = TraceFilter("operation", format_key(key.encode(errors="replace")))
+    for root in reversed(trace_roots(index, now, USER_STORIES_MAX, topic)):
+        story = build_trace(index, root, now)
         slot = operation_kind(story), story.key
         old = latest.get(slot)
         if has_client_request(story) and (old is None or old.began <= story.began):
@@ -192,21 +190,19 @@ def _user_operation_traces(
     return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
 
 
-def _detection_and_hint_traces(
-    retained: SavedTraces, view: ClusterView, now: int
-) -> tuple[Story | None, Story | None]:
-    detection, first_hint = retained.detection, retained.first_hint
+def _failure_and_first_hint_traces(
+    saved: SavedTraces, view: ClusterView, now: int
+) -> tuple[CausalTrace | None, CausalTrace | None]:
+    detection, first_hint = saved.detection, saved.first_hint
     accused_at = next(
         (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
     )
     # Only a sample of the writes is traced, so the first hint can appear seconds after the failure.
     search_us = FRESH_US if first_hint is None else RECENT_US
-    if accused_at is None or (
-        retained.at and retained.at - accused_at > search_us and now >= retained.at
-    ):
+    if accused_at is None or (saved.at and saved.at - accused_at > search_us and now >= saved.at):
         return detection, first_hint
     index = TraceIndex(view.trace)
-    roots = story_roots(index, now, 0)
+    roots = trace_roots(index, now, 0)
     if (
         detection is not None
         and _split_start_us(view, detection, now)
@@ -215,7 +211,7 @@ def _detection_and_hint_traces(
         # Every node is accused in a split. The first story stays, so that it can be read.
         roots = [root for root in roots if suspected_member(root.payload) == detection.about]
     for root in roots[:1]:
-        story = build_story(index, root, now)
+        story = build_trace(index, root, now)
         if (
             detection is not None
             and story.about == detection.about
@@ -231,7 +227,7 @@ def _detection_and_hint_traces(
     return detection, first_hint
 
 
-def _first_hint_trace(index: TraceIndex, detection: Story, now: int) -> Story | None:
+def _first_hint_trace(index: TraceIndex, detection: CausalTrace, now: int) -> CausalTrace | None:
     hints = (
         fact
         for fact in index.facts_between(detection.began, now - SETTLED_US)
@@ -241,48 +237,52 @@ def _first_hint_trace(index: TraceIndex, detection: Story, now: int) -> Story | 
         while causes := index.causes(fact):
             fact = causes[0]
         if isinstance(fact.payload, OperationStarted):
-            return build_story(index, fact, now)
+            return build_trace(index, fact, now)
     return None
 
 
-def _next_trace_to_play(
-    retained: SavedTraces, user_operations: tuple[Story, ...], view: ClusterView, now: int, key: str
-) -> tuple[Story | None, int]:
+def _next_trace_and_start_us(
+    saved: SavedTraces,
+    user_operations: tuple[CausalTrace, ...],
+    view: ClusterView,
+    now: int,
+    key: str,
+) -> tuple[CausalTrace | None, int]:
     """Return the trace to replay and the start time of its playback.
 
     A trace from before the latest fault or membership change is replaced, because it would
     contradict the other panels.
     """
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
-    playing, since = retained.playing, retained.playing_since
+    playing, since = saved.playing, saved.playing_since
     running = (
         playing is not None
-        and since <= now < since + _playback_duration_us(playing, view) * retained.speed
+        and since <= now < since + _playback_duration_us(playing, view) * saved.speed
     )
     shown_key = format_key(key.encode(errors="replace"))
     own = [s for s in user_operations if s.key == shown_key and changed_at <= s.began <= now]
     if own:
-        known = {story.root for story in retained.user_operations}
+        known = {story.root for story in saved.user_operations}
         current = next((s for s in own if playing is not None and s.root == playing.root), None)
         if current is not None and running and own[-1].root in known:
             return current, since
         if own[-1].root not in known or current is None:
-            return own[-1], now if retained.at else now - (now - own[-1].began) % PLAY_US
+            return own[-1], now if saved.at else now - (now - own[-1].began) % PLAY_US
         return own[(own.index(current) + 1) % len(own)], now
     outdated = playing is None or (
         playing.began < changed_at and since < changed_at + _AFTER_CHANGE_US
     )
     if running and not outdated:
         return playing, since
-    since = now if retained.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
+    since = now if saved.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
     earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
     index = TraceIndex(view.trace, earliest)
-    recent = (fact for fact in index.operations() if earliest <= fact.at <= latest)
+    recent = (fact for fact in index.operation_starts() if earliest <= fact.at <= latest)
     story = best_example_trace(index, recent, now)
     return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
 
 
-def _playback_duration_us(story: Story, view: ClusterView) -> int:
+def _playback_duration_us(story: CausalTrace, view: ClusterView) -> int:
     """Return how long a trace is shown, in microseconds.
 
     Background exchanges have no minimum time, so that a client operation soon replaces them.
@@ -291,55 +291,60 @@ def _playback_duration_us(story: Story, view: ClusterView) -> int:
     return max(shortest, (len(sequence_diagram_of(story, view).rows) + 2) * ROW_US)
 
 
-def _fallback_trace(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
+def _fallback_trace(
+    index: TraceIndex, playback_us: int, last_change_us: int, now: int
+) -> CausalTrace | None:
     """Return a fallback trace to replay: an older operation, a failure detection or a probe, in
     that order of preference.
     """
-    until = start - SETTLED_US
-    since = max(changed_at, until - FRESH_US)
-    operations = (fact for fact in index.operations() if since <= fact.at <= until)
+    until = playback_us - SETTLED_US
+    since = max(last_change_us, until - FRESH_US)
+    operations = (fact for fact in index.operation_starts() if since <= fact.at <= until)
     if (story := best_example_trace(index, operations, now)) is not None:
         return story
-    for root in story_roots(index, now - SETTLED_US, 0)[:1]:
+    for root in trace_roots(index, now - SETTLED_US, 0)[:1]:
         if now - root.at < FRESH_US:
-            return build_story(index, root, now)
+            return build_trace(index, root, now)
     probes = (
-        f for kind in ("ping", "herald") for f in index.exchange_starts(kind) if f.at <= until
+        f for kind in ("ping", "herald") for f in index.initial_messages(kind) if f.at <= until
     )
-    stories = (build_story(index, root, now) for root in islice(probes, CANDIDATES_MAX))
+    stories = (build_trace(index, root, now) for root in islice(probes, CANDIDATES_MAX))
     story = max(stories, key=lambda story: len(story.arrows), default=None)
-    if story is None and start < now:  # Nothing had been traced when this period began.
-        return _fallback_trace(index, now, changed_at, now)
+    if story is None and playback_us < now:  # Nothing had been traced when this period began.
+        return _fallback_trace(index, now, last_change_us, now)
     return story
 
 
-def best_example_trace(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
+def best_example_trace(
+    index: TraceIndex, candidates: Iterable[Fact], now: int
+) -> CausalTrace | None:
     """Choose the best operation to show as an example, and return its trace. Only the first few
-    operations in `starts` are considered.
+    operations in `candidates` are considered.
     """
-    roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
+    roots = list(islice((fact for fact in candidates if not fact.causes), CANDIDATES_MAX))
     if not roots:
         return None
-    return _BEST.of(roots, None, lambda: _highest_scoring_trace(index, roots, now))
+    return _BEST.get_for_all(roots, None, lambda: _highest_scoring_trace(index, roots, now))
 
 
-def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> Story:
+def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> CausalTrace:
     """Return the trace with the highest score. In a tie, the first one is chosen. To save time,
     traces that can't win are never built.
     """
     bounds = [
-        (_example_rank_upper_bound(index, root), -position) for position, root in enumerate(roots)
+        (_example_sort_key_upper_bound(index, root), -position)
+        for position, root in enumerate(roots)
     ]
-    built: dict[tuple[tuple[bool, ...], int], Story] = {}
+    built: dict[tuple[tuple[bool, ...], int], CausalTrace] = {}
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
             break
-        story = build_story(index, roots[-order], now)
-        built[_example_score(story), order] = story
+        story = build_trace(index, roots[-order], now)
+        built[_example_sort_key(story), order] = story
     return built[max(built)]
 
 
-def _example_rank_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+def _example_sort_key_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
     """Return an upper bound on the score of an operation's trace."""
     start = root.payload
     if not isinstance(start, OperationStarted):
@@ -348,7 +353,7 @@ def _example_rank_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]
     return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
 
 
-def _example_score(story: Story) -> tuple[bool, ...]:
+def _example_sort_key(story: CausalTrace) -> tuple[bool, ...]:
     """Score how instructive an operation's trace is. Complete client writes rank highest,
     especially those that stored a hint.
     """

@@ -18,18 +18,18 @@ from tui.status.stories.story import (
     BROWSABLE_MAX,
     FRESH_US,
     SETTLED_US,
-    Story,
-    StoryTopic,
-    build_story,
+    CausalTrace,
+    TraceFilter,
+    build_trace,
     default_trace,
     filter_for_trace,
-    story_roots,
+    trace_roots,
 )
-from tui.status.stories.story_list import entry_id, open_entry, story_entries
+from tui.status.stories.story_list import list_entry_id, trace_for_entry, trace_list_entries
 from tui.status.stories.story_playback import (
     NO_STORIES,
     SavedTraces,
-    is_refuted,
+    is_suspicion_refuted,
     refresh_saved_traces,
 )
 from tui.status.stories.trace_index import TraceIndex
@@ -46,11 +46,11 @@ ROW_TARGET: Final = "step/"
 class TraceSelection(Struct, frozen=True):
     """The state of the Messages tab."""
 
-    story: Story | None = None
+    story: CausalTrace | None = None
     """The pinned story. If it is None, the tab shows the most relevant recent story."""
     step: FactId | None = None
     """The selected step."""
-    only: StoryTopic | None = None
+    only: TraceFilter | None = None
     """The key or node to which the stories are restricted."""
     gossip: bool = False
     """Whether the true-scale diagram also shows unrelated gossip from the same period."""
@@ -63,7 +63,7 @@ class TraceSelection(Struct, frozen=True):
     row: int = 0
     """The selected row of the sequence diagram, because one step can have two rows."""
     kept: SavedTraces = NO_STORIES
-    pictured: Story | None = None
+    pictured: CausalTrace | None = None
     """The story that the cluster diagram shows in place of the playing story."""
 
 
@@ -141,8 +141,10 @@ def apply_trace_click(
     if not target.startswith(STORY_TARGET):
         return None
     index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
-    for entry in story_entries(index, kept, now, selection.story):
-        if STORY_TARGET + entry.id == target and (story := open_entry(index, kept, entry, now)):
+    for entry in trace_list_entries(index, kept, now, selection.story):
+        if STORY_TARGET + entry.id == target and (
+            story := trace_for_entry(index, kept, entry, now)
+        ):
             return replace(selection, story=story, step=None, only=None)
     return selection
 
@@ -154,7 +156,7 @@ def selected_row_index(diagram: SequenceDiagram, selection: TraceSelection) -> i
 
 
 def _select_row(
-    view: ClusterView, selection: TraceSelection, story: Story, row: int
+    view: ClusterView, selection: TraceSelection, story: CausalTrace, row: int
 ) -> TraceSelection:
     rows = sequence_diagram_of(story, view).rows
     if not rows:
@@ -183,13 +185,13 @@ def _select_adjacent_entry(
         return select_adjacent_trace(view, now, selection, step)
     index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
     current = displayed_trace(view, now, selection)
-    entries = story_entries(index, kept, now, current)
+    entries = trace_list_entries(index, kept, now, current)
     ids = [entry.id for entry in entries]
-    current_id = entry_id(current, kept) if current is not None else ""
+    current_id = list_entry_id(current, kept) if current is not None else ""
     position = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
     for distance in range(1, len(entries) + 1):
         entry = entries[(position + step * distance) % len(entries)]
-        if (story := open_entry(index, kept, entry, now)) is not None:
+        if (story := trace_for_entry(index, kept, entry, now)) is not None:
             return replace(selection, story=story, step=None)
     return selection
 
@@ -233,7 +235,9 @@ def zoom_in_on_step(view: ClusterView, now: int, selection: TraceSelection) -> T
     return replace(selection, story=story, step=step, zoom=zoom)
 
 
-def visible_step_range(story: Story, selection: TraceSelection, limit: int = 0) -> tuple[int, int]:
+def visible_step_range(
+    story: CausalTrace, selection: TraceSelection, limit: int = 0
+) -> tuple[int, int]:
     """Return the range of a trace's steps that is visible at the current zoom level. If `limit` is
     nonzero, the range has at most that many steps.
     """
@@ -246,7 +250,7 @@ def visible_step_range(story: Story, selection: TraceSelection, limit: int = 0) 
     return first, first + wanted
 
 
-def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> Story | None:
+def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> CausalTrace | None:
     """Return the trace to draw. A pinned trace is extended with the events that have arrived since
     it was selected.
     """
@@ -257,10 +261,10 @@ def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> S
         if selection.only is not None:
             return _latest_matching_trace(index, saved, now, selection.only)
         return _most_relevant_trace(view, saved, now) or default_trace(index, now)
-    root = index.fact(story.root)
+    root = index.find_fact(story.root)
     if root is None:
         return story
-    rebuilt = build_story(index, root, now)
+    rebuilt = build_trace(index, root, now)
     # The trace drops its oldest facts, so the pinned story can be the more complete one.
     return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
 
@@ -269,16 +273,20 @@ def _refreshed_saved_traces(view: ClusterView, now: int, selection: TraceSelecti
     return refresh_saved_traces(selection.kept, view, now, selection.kept.key)
 
 
-def _most_relevant_trace(view: ClusterView, retained: SavedTraces, now: int) -> Story | None:
+def _most_relevant_trace(view: ClusterView, saved: SavedTraces, now: int) -> CausalTrace | None:
     """Return the trace of the user's last operation or of a recent failure, whichever is newer.
 
     If there is neither, return the trace that is being replayed.
     """
-    stories = [story for story in retained.user_operations if story.began <= now]
-    detection = retained.detection
-    if detection and 0 <= now - detection.began < FRESH_US and not is_refuted(detection, view, now):
+    stories = [story for story in saved.user_operations if story.began <= now]
+    detection = saved.detection
+    if (
+        detection
+        and 0 <= now - detection.began < FRESH_US
+        and not is_suspicion_refuted(detection, view, now)
+    ):
         stories.append(detection)
-    return max(stories, key=lambda story: story.began, default=retained.playing)
+    return max(stories, key=lambda story: story.began, default=saved.playing)
 
 
 def pin_displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
@@ -310,7 +318,7 @@ def select_cause_or_effect(
 ) -> TraceSelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
     story = displayed_trace(view, now, selection)
-    current = story.step(selection.step) if story is not None else None
+    current = story.find_step(selection.step) if story is not None else None
     if story is None or current is None:
         return select_adjacent_step(view, now, selection, direction)
     if direction > 0:
@@ -328,7 +336,7 @@ def select_adjacent_trace(
     index = TraceIndex(view.trace)
     story = displayed_trace(view, now, selection)
     count = ONLY_MAX if selection.only else BROWSABLE_MAX
-    roots = story_roots(index, now, count, selection.only)[::-1]
+    roots = trace_roots(index, now, count, selection.only)[::-1]
     if not roots:
         return selection
     names = [fact.id for fact in roots]
@@ -339,14 +347,16 @@ def select_adjacent_trace(
     else:
         position = sum(root.at < story.began for root in roots) + min(0, direction)
     root = roots[min(max(0, position), len(roots) - 1)]
-    return replace(selection, story=build_story(index, root, now), step=None)
+    return replace(selection, story=build_trace(index, root, now), step=None)
 
 
 def _latest_matching_trace(
-    index: TraceIndex, retained: SavedTraces, now: int, topic: StoryTopic
-) -> Story | None:
+    index: TraceIndex, saved: SavedTraces, now: int, matching: TraceFilter
+) -> CausalTrace | None:
     """Return the latest complete trace that matches the filter."""
-    if roots := story_roots(index, now - SETTLED_US, ONLY_MAX, topic):
-        return build_story(index, roots[0], now)
-    stories = (*reversed(retained.user_operations), retained.detection)
-    return next((s for s in stories if s and s.began <= now and filter_for_trace(s) == topic), None)
+    if roots := trace_roots(index, now - SETTLED_US, ONLY_MAX, matching):
+        return build_trace(index, roots[0], now)
+    stories = (*reversed(saved.user_operations), saved.detection)
+    return next(
+        (s for s in stories if s and s.began <= now and filter_for_trace(s) == matching), None
+    )

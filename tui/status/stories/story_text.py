@@ -31,7 +31,7 @@ from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.story import (
     LEARNERS_MAX,
-    Story,
+    CausalTrace,
     TraceStep,
     operation_kind,
     operation_result,
@@ -39,7 +39,7 @@ from tui.status.stories.story import (
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_log import fault_fact_text
-from tui.view.format import StatusLine, Tone, counted, duration, joined, latency, listed
+from tui.view.format import StatusLine, Tone, counted, duration, join_spaced, joined, latency
 from tui.view.message_rates import message_family_of
 
 _ON_ARRIVAL: Final = {
@@ -57,9 +57,9 @@ def _message_name(kind: str) -> str:
     return labels_for_message_kind(kind).labels[0]
 
 
-def step_label(fact: Fact, implied: NodeId | None = None) -> str:
+def step_label(fact: Fact, omit_name_of: NodeId | None = None) -> str:
     """Return the text to draw next to a step in a trace diagram. The text is empty if the step's
-    symbol is enough. A label about the state of the node `implied` omits that node's name.
+    symbol is enough. A label about the state of the node `omit_name_of` omits that node's name.
     """
     match fact.payload:
         case OperationStarted(kind=kind, key=key):
@@ -75,18 +75,18 @@ def step_label(fact: Fact, implied: NodeId | None = None) -> str:
         case SiblingsKept(count=count):
             return f"{count} siblings"
         case ReadRepaired(replicas=replicas):
-            return f"repairs {listed(replicas)}"
+            return f"repairs {join_spaced(replicas)}"
         case FaultInjected() | FaultHealed() as fault:
-            unnamed = replace(fault, subject=NOBODY) if fault.subject == implied else fault
+            unnamed = replace(fault, subject=NOBODY) if fault.subject == omit_name_of else fault
             return fault_fact_text(unnamed).lstrip()
         case _:
-            return _membership_label(fact, implied)
+            return _membership_label(fact, omit_name_of)
 
 
-def _membership_label(fact: Fact, implied: NodeId | None) -> str:
+def _membership_label(fact: Fact, omit_name_of: NodeId | None) -> str:
     match fact.payload:
         case ProbeMissed(target=target):
-            return "silent" if target == implied else f"{target} silent"
+            return "silent" if target == omit_name_of else f"{target} silent"
         case SuspicionRaised(subject=subject, accuser=accuser):
             return f"suspects {subject}" if accuser == fact.node else ""
         case SuspicionConfirmed(accuser=accuser, confirmations=count):
@@ -94,12 +94,16 @@ def _membership_label(fact: Fact, implied: NodeId | None) -> str:
         case SuspicionRefuted():
             return "refutes"
         case MemberChanged(claim=claim):
-            return claim.state.word if claim.name == implied else f"{claim.name} {claim.state.word}"
+            return (
+                claim.state.label
+                if claim.name == omit_name_of
+                else f"{claim.name} {claim.state.label}"
+            )
         case _:
             return ""
 
 
-def describe_step(step: TraceStep, story: Story) -> str:
+def describe_step(step: TraceStep, story: CausalTrace) -> str:
     """Describe a step in one sentence, without its time."""
     fact = step.fact
     match fact.payload:
@@ -109,7 +113,7 @@ def describe_step(step: TraceStep, story: Story) -> str:
         case MessageReceived(sender=sender, kind=kind):
             return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
         case OperationStarted(kind=kind, key=key, owners=owners):
-            return f"{fact.node} receives {kind} {key}; replicas: {listed(owners)}"
+            return f"{fact.node} receives {kind} {key}; replicas: {join_spaced(owners)}"
         case OperationFinished(outcome=outcome, replicas=replicas, took_us=took):
             confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
             return f"{fact.node} returns {outcome} after {latency(took)}{confirmation}"
@@ -118,7 +122,7 @@ def describe_step(step: TraceStep, story: Story) -> str:
             return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
         case MemberChanged(claim=claim, reporter=reporter):
             source = f", as reported by {reporter}" if reporter not in (fact.node, "") else ""
-            return f"{fact.node} marks {claim.name} as {claim.state.word}{source}"
+            return f"{fact.node} marks {claim.name} as {claim.state.label}{source}"
         case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
             reason = "refused a connection" if evidence == "refused" else "is silent"
             return f"{fact.node} suspects {subject}, which {reason} (reported by {accuser})"
@@ -128,18 +132,18 @@ def describe_step(step: TraceStep, story: Story) -> str:
             return f"{fact.node}: {step_label(fact)}"
 
 
-def _message_delivery_text(step: TraceStep, story: Story) -> str:
+def _message_delivery_text(step: TraceStep, story: CausalTrace) -> str:
     arrow = next((a for a in story.arrows if a.sent == step.id), None)
     if arrow is None or (not arrow.lost and arrow.received is None):
         return "in flight"
     if arrow.lost:
         return "presumed lost (inferred)"
-    arrival = story.step(arrow.received)
+    arrival = story.find_step(arrow.received)
     took = arrival.fact.at - step.fact.at if arrival is not None else 0
     return f"arrived after {latency(max(0, took))}"
 
 
-def trace_title(story: Story) -> str:
+def trace_title(story: CausalTrace) -> str:
     """Return the title of a trace, such as "put cat"."""
     match story.subject:
         case "accusation":
@@ -152,25 +156,27 @@ def trace_title(story: Story) -> str:
             return f"{operation_kind(story) or 'operation'} {story.key}"
 
 
-def summarize_trace(story: Story) -> StatusLine:
+def summarize_trace(story: CausalTrace) -> StatusLine:
     """Summarize a trace in one line."""
     match story.subject:
         case "accusation":
-            tone, sentences = _summarize_accusation(story)
+            tone, sentences = _summarize_failure_detection(story)
             return StatusLine(" ".join(sentences), tone, sentences[-1])
         case "exchange":
-            return _summarize_exchange(story)
+            return _summarize_message_exchange(story)
         case "operation":
             return _summarize_operation(story)
 
 
-def summary_sentences(story: Story) -> list[str]:
+def summary_sentences(story: CausalTrace) -> list[str]:
     """Return the sentences of a trace's summary."""
     is_accusation = story.subject == "accusation"
-    return _summarize_accusation(story)[1] if is_accusation else [summarize_trace(story).text]
+    return (
+        _summarize_failure_detection(story)[1] if is_accusation else [summarize_trace(story).text]
+    )
 
 
-def _summarize_exchange(story: Story) -> StatusLine:
+def _summarize_message_exchange(story: CausalTrace) -> StatusLine:
     lost = sum(arrow.lost for arrow in story.arrows)
     text = (
         f"{trace_title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
@@ -179,7 +185,7 @@ def _summarize_exchange(story: Story) -> StatusLine:
     return StatusLine(text, "warn" if lost else "plain", text)
 
 
-def _summarize_operation(story: Story) -> StatusLine:
+def _summarize_operation(story: CausalTrace) -> StatusLine:
     result, kind = operation_result(story), operation_kind(story)
     clauses: list[str] = []
     tone: Tone = "plain"
@@ -206,7 +212,7 @@ def _summarize_operation(story: Story) -> StatusLine:
     return StatusLine(text, tone, brief)
 
 
-def _summarize_accusation(story: Story) -> tuple[Tone, list[str]]:
+def _summarize_failure_detection(story: CausalTrace) -> tuple[Tone, list[str]]:
     about = story.about
     observers: dict[MemberState, dict[NodeId, int]] = {}
     for step in story.steps:
@@ -224,19 +230,19 @@ def _summarize_accusation(story: Story) -> tuple[Tone, list[str]]:
         within = f" within {duration(span)}" if complete else ""
         least = "At least " if len(times) >= LEARNERS_MAX else ""
         parts.append(
-            f"{least}{counted(len(times), 'node')} marked {about} as {state.word}{within}."
+            f"{least}{counted(len(times), 'node')} marked {about} as {state.label}{within}."
         )
     return tone, parts or [f"{about} was suspected."]
 
 
-def message_counts_text(story: Story) -> str:
+def message_counts_text(story: CausalTrace) -> str:
     """Format the number of messages of each kind in a trace, such as "write 2   ack 2"."""
     totals = Counter(_message_name(arrow.kind) for arrow in story.arrows)
     return "   ".join(f"{name} {count}" for name, count in totals.items())
 
 
 def hidden_messages_text(
-    index: TraceIndex, story: Story, shown_ids: Set[FactId] = frozenset()
+    index: TraceIndex, story: CausalTrace, shown_ids: Set[FactId] = frozenset()
 ) -> str:
     """Describe the unrelated messages that a trace diagram omits, with a count for each category.
     Messages in `shown_ids` are not counted.

@@ -108,33 +108,33 @@ def suspected_member(payload: Payload) -> NodeId | None:
 class TraceIndex:
     """Answers queries about a trace. It is cheap to create, because the chunks' indexes are cached."""
 
-    def __init__(self, trace: Trace, since: int = 0) -> None:
-        """Index the trace. Chunks that are older than `since` may be left out, which saves unpacking them."""
+    def __init__(self, trace: Trace, since_us: int = 0) -> None:
+        """Index the trace. Chunks that are older than `since_us` may be left out, which saves unpacking them."""
         self._parts: list[_ChunkIndex] = []
         for chunk in reversed(trace.chunks):
             part = _INDEXES.get(
                 chunk, None, lambda chunk=chunk: _build_chunk_index(tuple(chunk.facts()))
             )
             self._parts.insert(0, part)
-            if part.until < since:
+            if part.until < since_us:
                 break
         if trace.tail:
             self._parts.append(
                 _TAIL_INDEXES.get(trace.tail, None, lambda: _build_chunk_index(trace.tail))
             )
 
-    def facts_between(self, since: int, until: int) -> Iterator[Fact]:
+    def facts_between(self, since_us: int, until_us: int) -> Iterator[Fact]:
         """Yield the facts of a period, including both ends, in the order in which they were received."""
         for part in self._parts:
-            if part.since <= until and part.until >= since:
-                yield from (fact for fact in part.facts if since <= fact.at <= until)
+            if part.since <= until_us and part.until >= since_us:
+                yield from (fact for fact in part.facts if since_us <= fact.at <= until_us)
 
-    def operations(self) -> Iterator[Fact]:
+    def operation_starts(self) -> Iterator[Fact]:
         """Yield the starts of operations, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
 
-    def exchange_starts(self, kind: str) -> Iterator[Fact]:
+    def initial_messages(self, kind: str) -> Iterator[Fact]:
         """Yield the messages of one kind that start an exchange between nodes, newest first. These
         are the sent messages that no traced event caused.
         """
@@ -156,17 +156,17 @@ class TraceIndex:
     def __len__(self) -> int:
         return sum(len(part.facts) for part in self._parts)
 
-    def fact(self, name: FactId) -> Fact | None:
+    def find_fact(self, fact_id: FactId) -> Fact | None:
         """Return the fact with the given ID, or None if it is not in the trace."""
         for part in reversed(self._parts):
-            if (fact := part.by_id.get(name)) is not None:
+            if (fact := part.by_id.get(fact_id)) is not None:
                 return fact
         return None
 
     def causes(self, fact: Fact) -> list[Fact]:
         """Return the causes of a fact. For a received message, the causes include its send event."""
         parts = self._parts[::-1]
-        related = [cause for name in fact.causes if (cause := self.fact(name)) is not None]
+        related = [cause for name in fact.causes if (cause := self.find_fact(name)) is not None]
         match fact.payload:
             case MessageReceived(sender=sender, sender_epoch=epoch, number=number):
                 sent = _lookup_first((p.sendings for p in parts), (sender, epoch, number))

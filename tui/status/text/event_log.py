@@ -11,11 +11,11 @@ from typing import Final
 from cluster.analysis.incidents.member_views import find_replacement_masters
 from cluster.facts import FaultHealed, FaultInjected
 from cluster.values.faults import FAULTS, FaultKind
-from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
 from tui.status.state.legacy_findings import fault_magnitude_by_peer
-from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
+from tui.view.format import Phrase, Tone, counted, duration, join_spaced, joined, latency
 from tui.view.model import Upkeep
 from tui.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
 
@@ -29,7 +29,7 @@ WAYS: Final[dict[Way, str]] = {
 
 def member_status_text(name: NodeId, state: MemberState) -> str:
     """Describe a member's state, such as "n4 is suspect" or "n4 has left"."""
-    return f"{name} has left" if state is MemberState.LEFT else f"{name} is {state.word}"
+    return f"{name} has left" if state is MemberState.LEFT else f"{name} is {state.label}"
 
 
 # --- faults ----------------------------------------------------------------------------------------
@@ -49,7 +49,7 @@ def fault_text(kind: FaultKind, subject: NodeId, peers: tuple[NodeId, ...]) -> s
     """Describe a fault in a few words, such as "n4 killed" or "n1 cut off from n2"."""
     if kind == "partition":
         return "network split"  # The fact names only one node of the subject's side.
-    to = f" from {listed(peers)}" if peers and kind != "isolate" else ""
+    to = f" from {join_spaced(peers)}" if peers and kind != "isolate" else ""
     return f"{subject} {FAULTS[kind].done}{to}"
 
 
@@ -119,7 +119,7 @@ CUT_OFF: Final = " cut off"
 SPLIT: Final = "the cluster is split"
 
 
-def clock_text(owner: str, offset_us: int) -> Phrase:
+def clock_skew_text(owner: str, offset_us: int) -> Phrase:
     """Describe a clock offset, such as "n3's clock is 30 days ahead"."""
     if not offset_us:
         return Phrase(f"{owner} clock is correct again", "good")
@@ -127,15 +127,15 @@ def clock_text(owner: str, offset_us: int) -> Phrase:
     return Phrase(f"{owner} clock is {duration(abs(offset_us))} {direction}", "warn")
 
 
-def cut_off_text(names: Sequence[NodeId]) -> str:
-    return f"{listed(list(names))} {'is' if len(names) == 1 else 'are'}{CUT_OFF}"
+def isolated_nodes_text(names: Sequence[NodeId]) -> str:
+    return f"{join_spaced(list(names))} {'is' if len(names) == 1 else 'are'}{CUT_OFF}"
 
 
 def nodes_joined_text(names: Sequence[NodeId]) -> str:
-    return f"{listed(list(names))} {'joins' if len(names) == 1 else 'join'}"
+    return f"{join_spaced(list(names))} {'joins' if len(names) == 1 else 'join'}"
 
 
-def slots_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
+def describe_slot_change(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
     """Describe a change in a node's table of masters and replicas."""
     if successors := find_replacement_masters(before, after):
         clauses = [
@@ -166,20 +166,20 @@ def _replica_pairs(table: RingTable) -> set[ReplicaPair]:
 # --- summaries of many facts -----------------------------------------------------------------------
 
 
-def maintenance_text(upkeep: Upkeep) -> str:
+def maintenance_text(summary: Upkeep) -> str:
     """Summarize the maintenance work or the disk errors of one or more nodes."""
-    alone = len(upkeep.nodes) == 1
-    nodes = "" if alone else joined(sorted(upkeep.nodes, key=natural_order))
-    match upkeep.kind:
+    alone = len(summary.nodes) == 1
+    nodes = "" if alone else joined(sorted(summary.nodes, key=natural_sort_key))
+    match summary.kind:
         case "equal":
-            equal = counted(upkeep.amount, "comparison")
-            return f"{nodes} ran anti-entropy {upkeep.count} times: {equal} found no difference".lstrip()
+            equal = counted(summary.amount, "comparison")
+            return f"{nodes} ran anti-entropy {summary.count} times: {equal} found no difference".lstrip()
         case "dropped":
-            keys = counted(upkeep.amount, "key")
+            keys = counted(summary.amount, "key")
             return f"{nodes} deleted {keys} of partitions that moved".lstrip()
         case "refused":
-            writes = counted(upkeep.amount, "write")
-            return f"{nodes} failed to store {writes}: {upkeep.reason}".lstrip()
+            writes = counted(summary.amount, "write")
+            return f"{nodes} failed to store {writes}: {summary.reason}".lstrip()
 
 
 _BURST_TONES: Final[dict[BurstKind, Tone]] = {
@@ -228,10 +228,10 @@ def recovery_time_text(recovery: RoomsRecovery) -> str:
     """Describe the median time that a dead node's rooms took to restart. If the slowest room took
     much longer, its time is added.
     """
-    return "".join(_recovery_times(recovery))
+    return "".join(_typical_and_slowest_time_texts(recovery))
 
 
-def _recovery_times(recovery: RoomsRecovery) -> tuple[str, str]:
+def _typical_and_slowest_time_texts(recovery: RoomsRecovery) -> tuple[str, str]:
     """Return the typical time, and a remark about the slowest room if it took much longer."""
     median, worst = duration(recovery.p50_us), duration(recovery.worst_us)
     if recovery.worst_us > 1.25 * recovery.p50_us:
@@ -247,7 +247,7 @@ def describe_room_recovery(recovery: RoomsRecovery) -> Phrase:
     if restarted >= recovery.rooms:
         rooms = f"{recovery.rooms:,} rooms" if recovery.rooms > 1 else "room"
         start = "it went silent" if silent else f"it was {recovery.basis}"
-        typical, slowest = _recovery_times(recovery)
+        typical, slowest = _typical_and_slowest_time_texts(recovery)
         return Phrase(f"{name}'s {rooms} {where}, {typical} after {start}{slowest}", "good")
     text = f"{restarted:,} of {name}'s {counted(recovery.rooms, 'room')} {where}"
     if silent:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.values.members import NodeId, natural_order
+from cluster.config import TimeUs
+from cluster.values.members import NodeId, natural_sort_key
 from tui.view.format import Tone, joined
 from tui.view.model import LAB, OBSERVER, EventLine
 
@@ -30,7 +31,7 @@ class EventRow(NamedTuple):
     """Variants of the sentence, longest first."""
 
     @property
-    def at(self) -> int:
+    def at(self) -> TimeUs:
         """The time of the first line."""
         return self.lines[0].at
 
@@ -117,11 +118,11 @@ _IMPORTANT: Final = frozenset(
 )
 
 
-def line_sentence(line: EventLine, *, by_user: bool = False) -> str:
-    """Format an event log line as a complete sentence. If `by_user` is true, injected faults are
+def format_log_line(line: EventLine, *, faults_by_user: bool = False) -> str:
+    """Format an event log line as a complete sentence. If `faults_by_user` is true, injected faults are
     attributed to the user ("You killed n4").
     """
-    if by_user and line.kind in _OWN_ACTIONS:
+    if faults_by_user and line.kind in _OWN_ACTIONS:
         return _OWN_ACTIONS[line.kind].format(line.subject)
     if line.node in (LAB, OBSERVER):
         return line.text
@@ -132,20 +133,23 @@ def merge_lines(
     lines: Iterable[EventLine],
     nodes: Collection[NodeId],
     *,
-    by_user: bool = False,
-    sampled: bool = False,
+    faults_by_user: bool = False,
+    nodes_sampled: bool = False,
 ) -> list[EventRow]:
     """Merge chronologically ordered log lines into rows. Each row takes the position of its first
     line.
 
-    Set `sampled` if only a sample of the nodes reports events, so that counts of reporting nodes
+    Set `nodes_sampled` if only a sample of the nodes reports events, so that counts of reporting nodes
     are labelled accordingly.
     """
-    groups = _merge_subjects(_merge_reporters(lines))
-    return [EventRow(tuple(group), _sentences(group, nodes, by_user, sampled)) for group in groups]
+    groups = _merge_groups_across_nodes(_group_same_event_lines(lines))
+    return [
+        EventRow(tuple(group), _merged_text_variants(group, nodes, faults_by_user, nodes_sampled))
+        for group in groups
+    ]
 
 
-def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
+def _group_same_event_lines(lines: Iterable[EventLine]) -> list[list[EventLine]]:
     """Group the log lines of the same kind about the same node. An injected fault or a refuted
     suspicion ends a group.
     """
@@ -172,7 +176,7 @@ def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
     return groups
 
 
-def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
+def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[EventLine]]:
     """Merge groups of log lines that differ only in the node that they are about. For example,
     reports that the same nodes suspect n3 and n4 become one group.
     """
@@ -199,16 +203,16 @@ def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
     return merged
 
 
-def _sentences(
-    lines: Sequence[EventLine], nodes: Collection[NodeId], by_user: bool, sampled: bool
+def _merged_text_variants(
+    lines: Sequence[EventLine], nodes: Collection[NodeId], faults_by_user: bool, nodes_sampled: bool
 ) -> tuple[str, ...]:
     first = lines[0]
-    alone = (line_sentence(first, by_user=by_user),) if len(lines) == 1 else ()
+    alone = (format_log_line(first, faults_by_user=faults_by_user),) if len(lines) == 1 else ()
     summary = _SUMMARIES.get(first.kind)
     if summary is None or (first.kind == "follows" and not first.subject):
         return alone
-    reporters = sorted({line.node for line in lines}, key=natural_order)
-    subjects = sorted({line.subject for line in lines if line.subject}, key=natural_order)
+    reporters = sorted({line.node for line in lines}, key=natural_sort_key)
+    subjects = sorted({line.subject for line in lines if line.subject}, key=natural_sort_key)
     template = summary.singular if len(reporters) == 1 and summary.singular else summary.text
     mutual = not summary.per_subject and len(reporters) > 1 and {*reporters} == {*subjects}
     everyone = (
@@ -222,7 +226,7 @@ def _sentences(
     def reporter_names(limit: int) -> str:
         if everyone:
             return f"All {count}"
-        if sampled and len(reporters) > limit:
+        if nodes_sampled and len(reporters) > limit:
             return f"{len(reporters):,} sampled nodes"
         return joined(reporters, limit)
 

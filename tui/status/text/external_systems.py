@@ -16,8 +16,8 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
-from tui.status.state.system import engine_info, is_launched, traits_of
-from tui.status.text.finding_text import describe
+from tui.status.state.system import engine_info, is_locally_managed, traits_of
+from tui.status.text.finding_text import describe_finding
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView
 
@@ -55,24 +55,24 @@ def unavailable_reason(view: ClusterView, metric: ReportedFigure) -> str:
     return UNAVAILABLE_REASONS[metric].format(engine.engine)
 
 
-def trouble_text(finding: Finding, age: str = "") -> str:
+def problem_text(finding: Finding, age: str = "") -> str:
     """Describe a finding without a final period, such as "Every query is refused (12 s): slot 7 has
     no owner".
     """
-    return describe(finding, age)
+    return describe_finding(finding, age)
 
 
 JOIN_DATA: Final = "to join the data"
 """The purpose of the remedy for databases that have diverged."""
 
 
-def reconnect_steps(view: ClusterView) -> tuple[tuple[str, str], ...]:
+def reconnect_conditions_and_actions(view: ClusterView) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that end a split of an external system. The cause needs
     no search if masterless runs the nodes.
     """
     engine = engine_info(view)
     notes = engine.recovery_notes if engine is not None else ()
-    if not (notes and is_launched(view)):
+    if not (notes and is_locally_managed(view)):
         return notes
     is_cut = any(
         fault.kind in ("partition", "cut", "isolate") for fault in view.casebook.lives.faults
@@ -81,15 +81,15 @@ def reconnect_steps(view: ClusterView) -> tuple[tuple[str, str], ...]:
     return (notes[0][0], step), *notes[1:]
 
 
-def remedies(view: ClusterView, *, split: bool) -> list[tuple[str, str]]:
+def repair_conditions_and_actions(view: ClusterView, *, is_split: bool) -> list[tuple[str, str]]:
     """Return the steps that reconnect split nodes or merge diverged databases, as (condition,
     action) pairs.
     """
-    steps = reconnect_steps(view) if split else ()
-    return [*steps, *((JOIN_DATA, finding.detail) for finding in diverged_data(view))]
+    steps = reconnect_conditions_and_actions(view) if is_split else ()
+    return [*steps, *((JOIN_DATA, finding.detail) for finding in diverged_data_findings(view))]
 
 
-def diverged_data(view: ClusterView) -> list[Finding]:
+def diverged_data_findings(view: ClusterView) -> list[Finding]:
     """Return the findings about diverged databases whose whole explanation is the remedy."""
     diverged = (t for t in view.troubles if t.code == "data-diverges" and t.detail)
     return [finding for finding in diverged if not (finding.cause and finding.next_step)]
@@ -142,7 +142,7 @@ def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
     ]
     clauses: list[str] = []
     if restarted:
-        suffix = role(view, restarted[0]) if len(restarted) == 1 else ""
+        suffix = replication_role_suffix(view, restarted[0]) if len(restarted) == 1 else ""
         clauses.append(f"{with_verb(restarted, 'is', 'are')} back{suffix}")
     if new_members:
         clauses.append(f"{with_verb(new_members, 'has', 'have')} joined")
@@ -161,7 +161,7 @@ def _joined_while_monitored(view: ClusterView, name: NodeId) -> bool:
     return any(belief is not None and belief.via != "boot" for belief in beliefs)
 
 
-def role(view: ClusterView, name: NodeId) -> str:
+def replication_role_suffix(view: ClusterView, name: NodeId) -> str:
     """Return a suffix such as " as a replica of r2", or an empty string if the node has no known
     role.
     """

@@ -6,28 +6,28 @@ from collections.abc import Container, Iterator
 from typing import Final
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
-from tui.status.state.legacy_findings import is_legacy, legacy_detail_variants, upgrade
+from tui.status.state.legacy_findings import is_legacy, legacy_detail_variants, upgrade_legacy
 from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
 """The short form of `ANSWERED`."""
 
 
-def mid_sentence(text: str, names: Container[str]) -> str:
+def uncapitalize(text: str, proper_names: Container[str]) -> str:
     """Lowercase the first letter of `text`, so that it can continue a sentence. Text that starts
     with a node name is left unchanged.
     """
-    return text if text.partition(" ")[0] in names else text[:1].lower() + text[1:]
+    return text if text.partition(" ")[0] in proper_names else text[:1].lower() + text[1:]
 
 
 def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
     """Return a one-line summary of a problem: its impact and how long it has lasted. If all clients
     are still being served, the summary says so first.
     """
-    finding = upgrade(finding)
+    finding = upgrade_legacy(finding)
     text = (brief and finding.short) or finding.impact
     if finding.clients_served:
-        text = f"{ANSWERED_BRIEF if brief else STILL_SERVING_PREFIX}{mid_sentence(text, finding.nodes)}"
+        text = f"{ANSWERED_BRIEF if brief else STILL_SERVING_PREFIX}{uncapitalize(text, finding.nodes)}"
     if not age:
         return text
     if text.endswith(")"):
@@ -35,12 +35,12 @@ def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
     return f"{text} for {age}" if finding.ongoing else f"{text} ({age})"
 
 
-def describe(finding: Finding, age: str = "") -> str:
+def describe_finding(finding: Finding, age: str = "") -> str:
     """Return the impact, the cause and the next step, without a final period."""
     return _append_detail(headline(finding, age), finding.detail)
 
 
-def describe_within_width(
+def fitted_text_and_is_complete(
     finding: Finding,
     width: int,
     nodes: Container[str] = (),  # noqa: ARG001
@@ -60,7 +60,7 @@ def describe_within_width(
         for text in (_append_detail(head, finding.detail) for head in step_heads):
             if text_width(text) <= width:
                 return text, True
-    for detail in _detail_variants(finding):
+    for detail in _shortened_detail_texts(finding):
         for head in heads:
             if text_width(text := _append_detail(head, detail)) <= width:
                 return text, detail == finding.detail
@@ -71,7 +71,7 @@ def _append_detail(head: str, detail: str) -> str:
     return f"{head}: {detail}" if detail else head
 
 
-def _detail_variants(finding: Finding) -> Iterator[str]:
+def _shortened_detail_texts(finding: Finding) -> Iterator[str]:
     """Yield progressively shorter versions of a problem's explanation."""
     if is_legacy(finding):
         yield from legacy_detail_variants(finding)

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
-from tui.view.format import counted, duration, listed
+from tui.view.format import counted, duration, join_spaced
 
 _STAGE_LABELS: Final[dict[StageName, str]] = {
     "silent": "silent",
@@ -42,7 +42,7 @@ def _state_start_us(incident: Incident) -> int:
     return incident.began if state == "silent" else min(start_times, default=incident.began)
 
 
-def outage_and_recovery(incidents: Sequence[Incident]) -> tuple[int, int]:
+def outage_and_recovery_us(incidents: Sequence[Incident]) -> tuple[int, int]:
     """Return the duration of the outage and of the recovery, in microseconds.
 
     The outage lasts from the failure until the first node returns, and the recovery from then until
@@ -71,7 +71,7 @@ _COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
 }
 
 
-def what_happened(incident: Incident) -> str:
+def fault_label(incident: Incident) -> str:
     """Return the fault in a word or two, or "silent" if no fault was reported."""
     fault = FAULTS.get(incident.fault)
     return fault.done if fault is not None else "split off" if incident.sides else "silent"
@@ -79,7 +79,7 @@ def what_happened(incident: Incident) -> str:
 
 def headline(incident: Incident, now: int) -> str:
     """Describe an incident in one line, which names its nodes, the fault and the outcome."""
-    return f"{listed(incident.subjects)} {what_happened(incident)}: {summary(incident, now)}"
+    return f"{join_spaced(incident.subjects)} {fault_label(incident)}: {summary(incident, now)}"
 
 
 def format_stage_count(stage: IncidentStage) -> str:
@@ -89,7 +89,7 @@ def format_stage_count(stage: IncidentStage) -> str:
     return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
 
 
-def stranded_text(incident: Incident) -> str:
+def unrebuilt_partitions_text(incident: Incident) -> str:
     """Describe the partitions that had no replica to copy from, or return an empty string."""
     return (
         f"{counted(len(incident.stranded), 'partition')} not rebuilt" if incident.stranded else ""
@@ -128,12 +128,12 @@ def summary(incident: Incident, now: int) -> str:
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
         parts.append(format_stage_count(incident.stage("rebuilt")))
-        parts.append(stranded_text(incident))
+        parts.append(unrebuilt_partitions_text(incident))
         parts.append(f"removed from the ring after {total}")
     elif incident.interrupted:
         parts.append(f"rejoined and failed again after {total}")
     else:
-        away, recovery = outage_and_recovery([incident])
+        away, recovery = outage_and_recovery_us([incident])
         parts.append(f"returned after {duration(away)}")
         parts += hint_outcome_texts([incident])
         if recovery and incident.stage("one view").ended:

@@ -17,8 +17,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.experiments.pairs.harness import QUIET, PairCluster, SuspicionRecorder
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
+from cluster.experiments.pairs.harness import QUIET, ExperimentCluster, SuspicionRecorder
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    Variant,
+    check_bound,
+)
 from cluster.messages import Packet, Ping
 from cluster.sim.simulator import Host
 from cluster.values.members import NodeId
@@ -52,12 +59,12 @@ class ProbeLoad(Struct):
     pings: int = 0
 
     @property
-    def rate_per_node(self) -> float:
+    def messages_per_node_s(self) -> float:
         """Average number of messages that one node received per second."""
         return self.messages * SECOND / COUNTED_US / self.nodes
 
 
-def compare_failure_detector_load(run: PairRun) -> PairOutcome:
+def compare_failure_detector_load(run: ExperimentRun) -> ExperimentResult:
     """Compare the network load of two failure detectors, in clusters of 8 and 16 nodes. In the
     first, every node pings all others in each period. In the second (SWIM), every node pings only
     one.
@@ -66,22 +73,22 @@ def compare_failure_detector_load(run: PairRun) -> PairOutcome:
     few = _measure_load(run, "right", FEW)[1]
     cluster, many = _measure_load(run, "right", MANY)
     swim = [few, many]
-    detected_by = _count_power_cut_detectors(cluster)
-    return PairOutcome(
+    detected_by = _count_nodes_detecting_power_loss(cluster)
+    return ExperimentResult(
         wrong=_load_metrics(*mesh),
         right=_load_metrics(*swim),
         claims=(
-            check(
+            check_bound(
                 "all-to-all: doubling the cluster doubles the load per node",
                 (_load_growth_factor(*mesh), ">=", 2, "times as many"),
                 of=(sum(load.messages for load in mesh), "messages"),
             ),
-            check(
+            check_bound(
                 "SWIM: doubling the cluster barely changes the load per node",
                 (_load_growth_factor(*swim), "<=", 1.3, "times as many"),
                 of=(sum(load.messages for load in swim), "messages"),
             ),
-            check(
+            check_bound(
                 "SWIM: all other nodes detect a host that loses power",
                 (detected_by, "==", MANY - 1, "nodes mark it as dead"),
                 of=(MANY - 1, "other nodes"),
@@ -93,30 +100,30 @@ def compare_failure_detector_load(run: PairRun) -> PairOutcome:
 def _load_growth_factor(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
     if not small_cluster.messages:
         return 0.0
-    return round(large_cluster.rate_per_node / small_cluster.rate_per_node, 2)
+    return round(large_cluster.messages_per_node_s / small_cluster.messages_per_node_s, 2)
 
 
-def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[Figure, ...]:
+def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             f"load per node with {FEW} nodes",
-            round(small_cluster.rate_per_node, 1),
+            round(small_cluster.messages_per_node_s, 1),
             "messages/s",
             code="small-cluster-rate",
         ),
-        Figure(
+        Metric(
             f"load per node with {MANY} nodes",
-            round(large_cluster.rate_per_node, 1),
+            round(large_cluster.messages_per_node_s, 1),
             "messages/s",
             code="large-cluster-rate",
         ),
-        Figure(
+        Metric(
             "growth in load per node",
             _load_growth_factor(small_cluster, large_cluster),
             "times as many",
             code="growth",
         ),
-        Figure(
+        Metric(
             f"total pings with {MANY} nodes",
             round(large_cluster.pings * SECOND / COUNTED_US),
             "pings/s",
@@ -125,12 +132,14 @@ def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[F
     )
 
 
-def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairCluster, ProbeLoad]:
-    cluster = PairCluster(run, variant, nodes, NO_PROBES if variant == "wrong" else QUIET)
-    load = ProbeLoad(nodes)
+def _measure_load(
+    run: ExperimentRun, variant: Variant, size: int
+) -> tuple[ExperimentCluster, ProbeLoad]:
+    cluster = ExperimentCluster(run, variant, size, NO_PROBES if variant == "wrong" else QUIET)
+    load = ProbeLoad(size)
     targets = "one random member"
     if variant == "wrong":
-        targets = f"all {nodes - 1} other nodes"
+        targets = f"all {size - 1} other nodes"
         _start_all_to_all_pings(cluster)
     cluster.run(CALM_US)
     cluster.log_step(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
@@ -142,11 +151,11 @@ def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairClust
     cluster.world.packet_watchers.append(count_packet)
     cluster.run(COUNTED_US)
     cluster.world.packet_watchers.remove(count_packet)
-    cluster.log_step(f"each node receives {load.rate_per_node:.1f} messages/s")
+    cluster.log_step(f"each node receives {load.messages_per_node_s:.1f} messages/s")
     return cluster, load
 
 
-def _start_all_to_all_pings(cluster: PairCluster) -> None:
+def _start_all_to_all_pings(cluster: ExperimentCluster) -> None:
     """Make every node ping all other nodes once per probe period."""
     world, names = cluster.world, tuple(cluster.expected)
     ping_number = FIRST_NUMBER
@@ -164,7 +173,7 @@ def _start_all_to_all_pings(cluster: PairCluster) -> None:
         world.after(PERIOD_US * index // len(names), lambda name=name: ping(name))
 
 
-def _count_power_cut_detectors(cluster: PairCluster) -> int:
+def _count_nodes_detecting_power_loss(cluster: ExperimentCluster) -> int:
     """Cut the power of the last node, and return the number of nodes that detect the failure."""
     recorder = SuspicionRecorder(cluster.world)
     lost = NodeId(cluster.expected[-1])

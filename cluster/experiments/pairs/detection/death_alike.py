@@ -21,15 +21,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     ReferenceValue,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.values.members import NodeId
@@ -80,7 +80,7 @@ class DetectionTime(Struct):
     last_us: int
 
 
-def compare_detection_times(run: PairRun) -> PairOutcome:
+def compare_detection_times(run: ExperimentRun) -> ExperimentResult:
     """Measure how quickly the cluster detects four kinds of node failure. The first run uses the
     same timeout for every kind. The second run detects crashed processes sooner.
     """
@@ -94,31 +94,31 @@ def compare_detection_times(run: PairRun) -> PairOutcome:
     firsts, lasts = [time.first_us for time in silent], [time.last_us for time in silent]
     spread_ms = max(max(firsts) - min(firsts), max(lasts) - min(lasts)) // MS
     deadline_s = in_seconds(UNRESPONSIVE_DETECTION_US)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_detection_metrics(uniform),
         right=_detection_metrics(adaptive),
         claims=(
-            check(
+            check_bound(
                 "one timeout: detecting a crash takes the full suspicion period",
                 (in_seconds(uniform[KILL].first_us), ">=", suspicion_s, "s to the first detection"),
                 of=survivors,
             ),
-            check(
+            check_bound(
                 "refused connection: all nodes detect a crash quickly",
                 (crash_s, "<=", in_seconds(CRASH_DETECTION_US), "s to the last detection"),
                 of=survivors,
             ),
-            check(
+            check_bound(
                 "pause, partition, power loss: the full suspicion period applies",
                 (in_seconds(min(firsts)), ">=", suspicion_s, "s to the first detection"),
                 of=verdicts,
             ),
-            check(
+            check_bound(
                 "pause, partition, power loss: detection takes equally long",
                 (spread_ms, "<=", QUIET.membership.gossip_period_us // MS, "ms difference"),
                 of=verdicts,
             ),
-            check(
+            check_bound(
                 "pause, partition, power loss: all nodes detect the failure",
                 (in_seconds(max(lasts)), "<=", deadline_s, "s to the last detection"),
                 of=verdicts,
@@ -128,9 +128,9 @@ def compare_detection_times(run: PairRun) -> PairOutcome:
     )
 
 
-def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
+def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Metric, ...]:
     return tuple(
-        Figure(
+        Metric(
             f"time to detect {_FAILURE_LABELS[kind]}",
             in_seconds(time.last_us),
             "s",
@@ -141,13 +141,13 @@ def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
 
 
 def _measure_detection_times(
-    run: PairRun, variant: Variant, config: Config
+    run: ExperimentRun, variant: Variant, config: Config
 ) -> dict[str, DetectionTime]:
     rng = Random(f"{run.seed}/death alike")  # verbatim
     phase = rng.randrange(config.membership.probe_period_us)
     times: dict[str, DetectionTime] = {}
     for kind, text in SILENCES.items():
-        cluster = PairCluster(run, variant, NODES, config)
+        cluster = ExperimentCluster(run, variant, NODES, config)
         cluster.run(SECOND + phase)
         recorder = SuspicionRecorder(cluster.world)
         fault_at = cluster.world.now
@@ -168,7 +168,7 @@ def _measure_detection_times(
     return times
 
 
-def _inject_failure(kind: str, cluster: PairCluster) -> None:
+def _inject_failure(kind: str, cluster: ExperimentCluster) -> None:
     world = cluster.world
     match SILENCE_CODES[kind]:
         case "pause":

@@ -18,8 +18,15 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.effects import Persist, PutRecord
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, in_seconds
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    check_bound,
+    in_seconds,
+)
 from cluster.messages import PutRequest
 from cluster.sim.simulator import Host
 from cluster.values.members import NodeId
@@ -58,17 +65,17 @@ class PauseResult(Struct):
     """Total number of replicas before the pause."""
 
 
-def run_node_pause_experiment(run: PairRun) -> PairOutcome:
+def run_node_pause_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment in which a node pauses for two seconds. It compares two failure detectors:
     one uses a plain timeout, and the other first marks the node as suspect.
     """
-    timeout = _measure_pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
-    suspicion = _measure_pause(PairCluster(run, "right", NODES), run.seed)
+    timeout = _measure_pause(ExperimentCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
+    suspicion = _measure_pause(ExperimentCluster(run, "right", NODES), run.seed)
     others = (NODES - 1, "other nodes")
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
             *_pause_metrics(timeout),
-            Figure(
+            Metric(
                 "time until it is first declared dead",
                 in_seconds(timeout.dead_after_us),
                 "s",
@@ -77,32 +84,32 @@ def run_node_pause_experiment(run: PairRun) -> PairOutcome:
         ),
         right=_pause_metrics(suspicion),
         claims=(
-            check(
+            check_bound(
                 "timeout only: the paused node is declared dead",
                 (timeout.dead_at, ">=", 1, "nodes declare it dead"),
                 of=others,
             ),
-            check(
+            check_bound(
                 "timeout only: its replicas are moved unnecessarily",
                 (timeout.moved, ">", 0, "replicas moved"),
                 of=(timeout.copies, "replicas"),
             ),
-            check(
+            check_bound(
                 "with suspicion: the paused node is suspected",
                 (suspicion.suspected_by, ">=", 1, "nodes suspect it"),
                 of=others,
             ),
-            check(
+            check_bound(
                 "with suspicion: no node declares the paused node dead",
                 (suspicion.dead_at, "==", 0, "nodes declare it dead"),
                 of=others,
             ),
-            check(
+            check_bound(
                 "with suspicion: the node refutes by incrementing its incarnation",
                 (suspicion.incarnations, "==", 1, "increment"),
                 of=(suspicion.suspected_by, "nodes suspected it"),
             ),
-            check(
+            check_bound(
                 "with suspicion: no replica moves",
                 (suspicion.moved, "==", 0, "replicas moved"),
                 of=(suspicion.copies, "replicas"),
@@ -111,23 +118,23 @@ def run_node_pause_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _pause_metrics(result: PauseResult) -> tuple[Figure, ...]:
+def _pause_metrics(result: PauseResult) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             "nodes that declare the paused node dead", result.dead_at, "nodes", code="false-deaths"
         ),
-        Figure("replicas moved", result.moved, f"of {result.copies:,}", code="replicas-moved"),
-        Figure(
+        Metric("replicas moved", result.moved, f"of {result.copies:,}", code="replicas-moved"),
+        Metric(
             "nodes that suspect the paused node",
             result.suspected_by,
             "nodes",
             code="suspecting-nodes",
         ),
-        Figure("ring changes on all nodes", result.ring_changes, "times", code="ring-changes"),
+        Metric("ring changes on all nodes", result.ring_changes, "times", code="ring-changes"),
     )
 
 
-def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
+def _measure_pause(cluster: ExperimentCluster, seed: int) -> PauseResult:
     world = cluster.world
     keys = [b"k%d" % number for number in range(KEYS)]
     cluster.write((f"n{i % NODES + 1}", PutRequest(key, b"v")) for i, key in enumerate(keys))

@@ -17,8 +17,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND, MembershipConfig
-from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
+from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    Variant,
+    check_bound,
+)
 from cluster.facts import Fact, ProbeMissed
 from cluster.messages import Ack, Packet
 from cluster.sim.simulator import Host
@@ -50,7 +57,7 @@ class BrokenLinkResult(Struct):
     """Total increase in the incarnation numbers of the two ends."""
 
 
-def run_broken_link_experiment(run: PairRun) -> PairOutcome:
+def run_broken_link_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment in which the link between two healthy nodes is broken. It compares pinging
     only directly with also pinging through other nodes. The direct case runs both with and without
     a suspicion period.
@@ -60,16 +67,16 @@ def run_broken_link_experiment(run: PairRun) -> PairOutcome:
     indirect = _measure_broken_link(run, "right", ASKING)
     possible_deaths = (2 * (NODES - 1), "observer-node pairs")
     missed = (indirect.missed, "pings missed")
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
             *_broken_link_metrics(direct),
-            Figure(
+            Metric(
                 "suspicions with a refutation period",
                 with_suspicion.suspicions,
                 "suspicions",
                 code="direct-only-suspicions",
             ),
-            Figure(
+            Metric(
                 "refutations with a refutation period",
                 with_suspicion.refuted,
                 "times",
@@ -78,32 +85,32 @@ def run_broken_link_experiment(run: PairRun) -> PairOutcome:
         ),
         right=_broken_link_metrics(indirect),
         claims=(
-            check(
+            check_bound(
                 "direct probes: a healthy node is declared dead",
                 (direct.dead_at, ">=", 1, "false positives"),
                 of=possible_deaths,
             ),
-            check(
+            check_bound(
                 "direct probes with suspicion: healthy nodes must refute repeatedly",
                 (with_suspicion.refuted, ">=", 2, "refutations"),
                 of=(with_suspicion.suspicions, "suspicions"),
             ),
-            check(
+            check_bound(
                 "indirect probes: no ack crosses the broken link",
                 (indirect.direct, "==", 0, "direct acks"),
                 of=missed,
             ),
-            check(
+            check_bound(
                 "indirect probes: other nodes relay the acks",
                 (indirect.indirect, ">", 0, "indirect acks"),
                 of=missed,
             ),
-            check(
+            check_bound(
                 "indirect probes: no node is suspected",
                 (indirect.suspicions, "==", 0, "suspicions"),
                 of=missed,
             ),
-            check(
+            check_bound(
                 "indirect probes: no node declares n1 or n2 dead",
                 (indirect.dead_at, "==", 0, "false positives"),
                 of=possible_deaths,
@@ -112,27 +119,27 @@ def run_broken_link_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Figure, ...]:
+def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             "healthy nodes marked as dead, per observer",
             result.dead_at,
             "false positives",
             code="false-deaths",
         ),
-        Figure(
+        Metric(
             "suspicions of healthy nodes", result.suspicions, "suspicions", code="false-suspicions"
         ),
-        Figure("pings over the broken link", result.missed, "pings", code="missed-pings"),
-        Figure("acks over the broken link", result.direct, "acks", code="direct-acks"),
-        Figure("acks relayed by other nodes", result.indirect, "acks", code="indirect-acks"),
+        Metric("pings over the broken link", result.missed, "pings", code="missed-pings"),
+        Metric("acks over the broken link", result.direct, "acks", code="direct-acks"),
+        Metric("acks relayed by other nodes", result.indirect, "acks", code="indirect-acks"),
     )
 
 
 def _measure_broken_link(
-    run: PairRun, variant: Variant, config: MembershipConfig
+    run: ExperimentRun, variant: Variant, config: MembershipConfig
 ) -> BrokenLinkResult:
-    cluster = PairCluster(run, variant, NODES, replace(QUIET, membership=config))
+    cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, membership=config))
     result = BrokenLinkResult()
     cluster.run(SECOND)
     recorder = SuspicionRecorder(cluster.world)
@@ -172,7 +179,7 @@ def _measure_broken_link(
     return result
 
 
-def _sum_incarnations(cluster: PairCluster) -> int:
+def _sum_incarnations(cluster: ExperimentCluster) -> int:
     return sum(cluster.node(end).members.own_claim.incarnation for end in ENDS)
 
 

@@ -22,14 +22,14 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, RepairConfig
 from cluster.effects import PutRecord
-from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.messages import (
@@ -74,21 +74,21 @@ class RepairResult(Struct):
     """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
 
 
-def run_stale_replica_experiment(run: PairRun) -> PairOutcome:
+def run_stale_replica_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment in which a node has stale replicas of ten keys. It compares how well they
     are repaired with only hinted handoff, and with anti-entropy.
     """
     hints = _BackupRestoreExperiment(run, "wrong", NO_TREES).result
     trees = _BackupRestoreExperiment(run, "right", QUIET.repair).result
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_repair_metrics(hints),
         right=(
             *_repair_metrics(trees),
-            Figure(
+            Metric(
                 "keys exchanged to compare leaves", trees.keys_listed, "keys", code="keys-compared"
             ),
-            Figure("keys in the largest leaf", trees.largest_leaf, "keys", code="largest-leaf"),
-            Figure(
+            Metric("keys in the largest leaf", trees.largest_leaf, "keys", code="largest-leaf"),
+            Metric(
                 "time from restart to full repair",
                 in_seconds(trees.repaired_us),
                 "s",
@@ -96,27 +96,27 @@ def run_stale_replica_experiment(run: PairRun) -> PairOutcome:
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "hints only: every stale replica remains stale",
                 (hints.stale, "==", CHANGED, "stale replicas"),
                 of=(CHANGED, "changed keys"),
             ),
-            check(
+            check_bound(
                 "anti-entropy: no stale replica remains",
                 (trees.stale, "==", 0, "stale replicas"),
                 of=(CHANGED, "changed keys"),
             ),
-            check(
+            check_bound(
                 "anti-entropy: the Merkle roots of all replicas converge",
                 (trees.roots_differ, "==", 0, "roots differ"),
                 of=(trees.roots, "roots compared"),
             ),
-            check(
+            check_bound(
                 "anti-entropy: at most ten leaves of keys are exchanged per peer",
                 (trees.keys_listed, "<=", 2 * CHANGED * trees.largest_leaf, "keys exchanged"),
                 of=(REPAIR_KEYS, "keys"),
             ),
-            check(
+            check_bound(
                 "anti-entropy: repair sends at most four records per stale key",
                 (trees.sent, "<=", 2 * 2 * CHANGED, "records sent"),
                 of=(REPAIR_KEYS, "keys"),
@@ -125,16 +125,16 @@ def run_stale_replica_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _repair_metrics(result: RepairResult) -> tuple[Figure, ...]:
+def _repair_metrics(result: RepairResult) -> tuple[Metric, ...]:
     return (
-        Figure("stale replicas after 20 s", result.stale, f"of {CHANGED}", code="stale-replicas"),
-        Figure(
+        Metric("stale replicas after 20 s", result.stale, f"of {CHANGED}", code="stale-replicas"),
+        Metric(
             "Merkle roots that differ",
             result.roots_differ,
             f"of {result.roots}",
             code="differing-roots",
         ),
-        Figure(
+        Metric(
             "records sent for repair",
             result.sent,
             f"of {REPAIR_KEYS:,} keys",
@@ -146,13 +146,13 @@ def _repair_metrics(result: RepairResult) -> tuple[Figure, ...]:
 class _BackupRestoreExperiment:
     """One run of the experiment that restores stale records on a node and measures their repair."""
 
-    def __init__(self, run: PairRun, variant: Variant, repair: RepairConfig) -> None:
+    def __init__(self, run: ExperimentRun, variant: Variant, repair: RepairConfig) -> None:
         result = self.result = RepairResult()
-        cluster = PairCluster(run, variant, NODES, replace(QUIET, repair=repair))
+        cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
         rng = Random(f"{run.seed}/hints alone")  # verbatim
         replica = self._replica = NodeId(rng.choice(cluster.expected))
-        owned_keys = cluster.owned_keys(replica, rng)
+        owned_keys = cluster.random_owned_keys(replica, rng)
         self._changed = [next(owned_keys) for _ in range(CHANGED)]
         others = [b"k%016x" % rng.getrandbits(64) for _ in range(REPAIR_KEYS - CHANGED)]
         self._write([*self._changed, *others], b"old")
@@ -169,14 +169,16 @@ class _BackupRestoreExperiment:
             f"{replica} stops, and these {CHANGED} keys are restored from an old backup"
         )
         world.start(replica, ())
-        world.packet_watchers.append(self._receive)
+        world.packet_watchers.append(self._count_repair_traffic)
         restarted_at = world.now
         cluster.wait_until_stable()
-        pending_hints = sum(node.hints.count_for_target(replica) for node in cluster.running())
+        pending_hints = sum(
+            node.hints.count_for_target(replica) for node in cluster.running_nodes()
+        )
         cluster.log_step(
             f"{replica} restarts: {self._count_stale_keys()} of {CHANGED} keys are stale, {pending_hints} hints are pending"
         )
-        if world.until(
+        if world.run_until(
             lambda: not self._count_stale_keys(), restarted_at + REPAIR_WINDOW_US - world.now
         ):
             result.repaired_us = world.now - restarted_at
@@ -197,7 +199,7 @@ class _BackupRestoreExperiment:
         cluster.write(zip(cycle(nodes), puts))
         cluster.run(SECOND)
 
-    def _receive(self, _host: Host, packet: Packet) -> None:
+    def _count_repair_traffic(self, _host: Host, packet: Packet) -> None:
         match packet.body:
             case LeafKeys(keys=keys):
                 self.result.keys_listed += len(keys)
@@ -228,9 +230,9 @@ class _BackupRestoreExperiment:
         for partition, owners in enumerate(cluster.node("n1").placement.ring.owners):
             first, *others = (cluster.node(owner).trees for owner in owners)
             result.roots += len(others)
-            root = first.root(partition)
+            root = first.root_hash(partition)
             result.roots_differ += sum(
-                not tree.is_built(partition) or tree.root(partition) != root for tree in others
+                not tree.is_built(partition) or tree.root_hash(partition) != root for tree in others
             )
         leaves = cluster.world.config.repair.tree_leaves
         leaf_sizes = Counter(

@@ -18,14 +18,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.experiments.pairs.replication.write_one import KEYS
@@ -62,18 +62,18 @@ class OwnerDownResult(Struct):
     """Number of keys that the owner stores with the correct value at the end."""
 
 
-def run_replica_down_experiment(run: PairRun) -> PairOutcome:
+def run_replica_down_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment that writes while one replica node is down. It compares requiring all
     replicas to acknowledge a write with using a sloppy quorum.
     """
-    strict = _write_without_owner(run, "wrong", ALL_PRIMARIES)
-    sloppy = _write_without_owner(run, "right", 0)
+    strict = _write_with_replica_down(run, "wrong", ALL_PRIMARIES)
+    sloppy = _write_with_replica_down(run, "right", 0)
     writes = (KEYS, "writes")
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_hint_metrics(strict),
         right=(
             *_hint_metrics(sloppy),
-            Figure(
+            Metric(
                 "time from restart to the last hint delivery",
                 sloppy.handoff_us // MS,
                 "ms",
@@ -81,27 +81,27 @@ def run_replica_down_experiment(run: PairRun) -> PairOutcome:
             ),
         ),
         claims=(
-            check(
+            check_bound(
                 "all replicas required: no write succeeds while one is down",
                 (strict.acknowledged, "==", 0, "acknowledged"),
                 of=writes,
             ),
-            check(
+            check_bound(
                 "sloppy quorum: every write is acknowledged",
                 (sloppy.acknowledged, "==", KEYS, "acknowledged"),
                 of=writes,
             ),
-            check(
+            check_bound(
                 "sloppy quorum: a hint is stored for every write",
                 (sloppy.hints, ">=", KEYS, "hints"),
                 of=writes,
             ),
-            check(
+            check_bound(
                 "sloppy quorum: all hints are delivered within 5 s of the restart",
                 (sloppy.undelivered, "==", 0, "hints left"),
                 of=(sloppy.hints, "hints"),
             ),
-            check(
+            check_bound(
                 "sloppy quorum: the restarted node has every write that it missed",
                 (sloppy.stored, "==", KEYS, "keys on its disk"),
                 of=(sloppy.delivered, "hints delivered"),
@@ -110,25 +110,27 @@ def run_replica_down_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _hint_metrics(result: OwnerDownResult) -> tuple[Figure, ...]:
+def _hint_metrics(result: OwnerDownResult) -> tuple[Metric, ...]:
     return (
-        Figure(
+        Metric(
             "writes acknowledged with one replica down",
             result.acknowledged,
             f"of {KEYS}",
             code="acknowledged",
         ),
-        Figure("slowest response", in_seconds(result.slowest_us, 3), "s", code="slowest-response"),
-        Figure("hints pending at the restart", result.hints, "hints", code="hints"),
+        Metric("slowest response", in_seconds(result.slowest_us, 3), "s", code="slowest-response"),
+        Metric("hints pending at the restart", result.hints, "hints", code="hints"),
     )
 
 
-def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) -> OwnerDownResult:
-    cluster = PairCluster(run, variant, NODES, replace(QUIET, repair=NO_TREES))
+def _write_with_replica_down(
+    run: ExperimentRun, variant: Variant, primary_quorum: int
+) -> OwnerDownResult:
+    cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=NO_TREES))
     world = cluster.world
     rng = Random(f"{run.seed}/one down")  # verbatim
     owner = NodeId(rng.choice(cluster.expected))
-    keys = list(islice(cluster.owned_keys(owner, rng), KEYS))
+    keys = list(islice(cluster.random_owned_keys(owner, rng), KEYS))
     delivered = 0
 
     def on_fact(fact: Fact) -> None:
@@ -138,7 +140,7 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
 
     def count_pending_hints() -> int:
         """Return how many hinted writes the running nodes still store for the node that was killed."""
-        return sum(node.hints.count_for_target(owner) for node in cluster.running())
+        return sum(node.hints.count_for_target(owner) for node in cluster.running_nodes())
 
     world.watchers.append(on_fact)
     cluster.kill(owner)
@@ -148,15 +150,15 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
     )
     cluster.log_step(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
     puts = (PutRequest(key, b"v" + key, pw=primary_quorum) for key in keys)
-    answers = cluster.send_batch(zip(cycle(cluster.expected), puts), at_once=KEYS)
-    acknowledged = sum(answer.written for answer in answers)
+    answers = cluster.send_batch(zip(cycle(cluster.expected), puts), concurrency=KEYS)
+    acknowledged = sum(answer.is_write_ack for answer in answers)
     cluster.log_step(f"{acknowledged} of {KEYS} writes are acknowledged")
     world.run(max(world.now, killed_at + DOWN_US))
     hints = count_pending_hints()
     cluster.start(owner)
     cluster.log_step(f"{owner} restarts with {hints} hints pending")
     began = world.now
-    world.until(lambda: count_pending_hints() == 0, HANDOFF_TIMEOUT_US)
+    world.run_until(lambda: count_pending_hints() == 0, HANDOFF_TIMEOUT_US)
     handoff_us, remaining = world.now - began, count_pending_hints()
     cluster.wait_until_stable()
     cluster.run(SECOND)
@@ -173,7 +175,7 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
     )
 
 
-def _stores_value(cluster: PairCluster, owner: NodeId, key: bytes) -> bool:
+def _stores_value(cluster: ExperimentCluster, owner: NodeId, key: bytes) -> bool:
     versions = cluster.stored_versions(key)[owner]
     siblings = versions.siblings if versions is not None else ()
     # A delayed write may have been assigned two dots, which gives two siblings with one value.

@@ -22,8 +22,15 @@ from msgspec import Struct
 
 from cluster.config import SECOND
 from cluster.effects import Response
-from cluster.experiments.pairs.harness import NODES, PairCluster
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
+from cluster.experiments.pairs.harness import NODES, ExperimentCluster
+from cluster.experiments.pairs.model import (
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
+    Pair,
+    Variant,
+    check_bound,
+)
 from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
 from cluster.sim.cluster import NotReachedError
 from cluster.store.ring import partition_of
@@ -47,7 +54,7 @@ class AdditionsResult(Struct):
     """Number of surviving additions that were made on the node with the fast clock."""
 
 
-def run_clock_skew_experiment(run: PairRun) -> PairOutcome:
+def run_clock_skew_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment in which clients concurrently add elements to a set. It compares storing
     the set as a last-write-wins value with storing it as an add-wins CRDT. The last-write-wins case
     runs both with and without clock skew.
@@ -55,16 +62,16 @@ def run_clock_skew_experiment(run: PairRun) -> PairOutcome:
     clock = _measure_set_additions(run, "wrong", ahead_us=AHEAD_US)
     agreeing = _measure_set_additions(run, "wrong", ahead_us=0)
     dots = _measure_set_additions(run, "right", ahead_us=AHEAD_US)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=(
             *_set_addition_metrics(clock),
-            Figure(
+            Metric(
                 "retained from the node with the fast clock",
                 clock.survived_fast,
                 f"of {ADDITIONS_PER_CLIENT}",
                 code="fast-clock-survivors",
             ),
-            Figure(
+            Metric(
                 "retained with synchronized clocks",
                 agreeing.survived,
                 "elements",
@@ -73,17 +80,17 @@ def run_clock_skew_experiment(run: PairRun) -> PairOutcome:
         ),
         right=_set_addition_metrics(dots),
         claims=(
-            check(
+            check_bound(
                 "last write wins: acknowledged additions are lost",
                 (clock.survived, "<", clock.acknowledged, "retained"),
                 of=(clock.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "last write wins: additions are lost even with synchronized clocks",
                 (agreeing.survived, "<", agreeing.acknowledged, "retained"),
                 of=(agreeing.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "add-wins set: every node returns every acknowledged addition",
                 (dots.survived, "==", NODES * ADDITIONS_PER_CLIENT, "retained"),
                 of=(dots.acknowledged, "acknowledged"),
@@ -92,20 +99,22 @@ def run_clock_skew_experiment(run: PairRun) -> PairOutcome:
     )
 
 
-def _set_addition_metrics(result: AdditionsResult) -> tuple[Figure, ...]:
+def _set_addition_metrics(result: AdditionsResult) -> tuple[Metric, ...]:
     return (
-        Figure("acknowledged additions retained", result.survived, "elements", code="survivors"),
-        Figure("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
+        Metric("acknowledged additions retained", result.survived, "elements", code="survivors"),
+        Metric("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
     )
 
 
 class _SetAddingClient:
     """A client that adds elements to the set through one node, one request at a time."""
 
-    def __init__(self, cluster: PairCluster, node: str, key: bytes, *, reads: bool) -> None:
+    def __init__(
+        self, cluster: ExperimentCluster, node: str, key: bytes, *, reads_first: bool
+    ) -> None:
         self._send = partial(cluster.world.ask, node)
         self._key = key
-        self._reads_first = reads
+        self._reads_first = reads_first
         self._remaining = [f"{node}.{number:02d}" for number in range(ADDITIONS_PER_CLIENT, 0, -1)]
         self.acknowledged: list[str] = []
         self.waits = False
@@ -119,11 +128,13 @@ class _SetAddingClient:
             return
         element = self._remaining.pop()
         if self._reads_first:
-            self._send(GetRequest(self._key), lambda response: self._write_back(element, response))
+            self._send(
+                GetRequest(self._key), lambda response: self._append_and_write(element, response)
+            )
         else:
             self._send_update(element, UpdateRequest(self._key, SetAdd((element,))))
 
-    def _write_back(self, element: str, response: Response) -> None:
+    def _append_and_write(self, element: str, response: Response) -> None:
         joined = ",".join((*_parse_set_elements(response), element))
         self._send_update(element, UpdateRequest(self._key, LwwSet(joined)))
 
@@ -149,14 +160,18 @@ def _parse_set_elements(response: Response) -> list[str]:
     return [str(element) for element in value] if isinstance(value, list) else str(value).split(",")
 
 
-def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResult:
-    cluster = PairCluster(run, variant, NODES)
+def _measure_set_additions(
+    run: ExperimentRun, variant: Variant, *, ahead_us: int
+) -> AdditionsResult:
+    cluster = ExperimentCluster(run, variant, NODES)
     if ahead_us:
         _set_clock_ahead(cluster, ahead_us)
     by_clock = variant == "wrong"
     cluster.log_step(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
     key = _key_on_skewed_node(cluster)
-    clients = [_SetAddingClient(cluster, node, key, reads=by_clock) for node in cluster.expected]
+    clients = [
+        _SetAddingClient(cluster, node, key, reads_first=by_clock) for node in cluster.expected
+    ]
     for client in clients:
         client.add_next_element()
     done = lambda: not any(client.waits for client in clients)  # noqa: E731
@@ -178,7 +193,7 @@ def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> 
     )
 
 
-def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
+def _set_clock_ahead(cluster: ExperimentCluster, ahead_us: int) -> None:
     """Set one node's clock ahead, and restart the node so that the change takes effect."""
     cluster.world.kill(FAST)
     cluster.world.skew_clock(FAST, ahead_us, 0)
@@ -187,7 +202,7 @@ def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
     cluster.log_step(f"{FAST} restarts with its clock {ahead_us / SECOND:g} s ahead")
 
 
-def _key_on_skewed_node(cluster: PairCluster) -> bytes:
+def _key_on_skewed_node(cluster: ExperimentCluster) -> bytes:
     """Return a key that is stored on the node whose clock runs ahead. That node then timestamps the
     writes to the key with its own clock.
     """

@@ -17,14 +17,14 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS
-from cluster.experiments.pairs.harness import NODES, PairCluster
+from cluster.experiments.pairs.harness import NODES, ExperimentCluster
 from cluster.experiments.pairs.model import (
-    Figure,
+    ExperimentResult,
+    ExperimentRun,
+    Metric,
     Pair,
-    PairOutcome,
-    PairRun,
     Variant,
-    check,
+    check_bound,
     in_seconds,
 )
 from cluster.messages import GetRequest, PutRequest
@@ -55,30 +55,30 @@ class DiskLossResult(Struct):
     slowest_us: int
 
 
-def run_disk_loss_experiment(run: PairRun, key_count: int = KEYS) -> PairOutcome:
+def run_disk_loss_experiment(run: ExperimentRun, key_count: int = KEYS) -> ExperimentResult:
     """Compare how many writes a disk failure loses with write quorums of 1 and 2."""
     w1 = _measure_disk_loss(run, "wrong", 1, key_count)
     w2 = _measure_disk_loss(run, "right", 2, key_count)
-    return PairOutcome(
+    return ExperimentResult(
         wrong=_disk_loss_metrics(w1),
         right=_disk_loss_metrics(w2),
         claims=(
-            check(
+            check_bound(
                 "W=1: acknowledged writes are lost",
                 (w1.lost, ">=", 1, "keys unreadable"),
                 of=(w1.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "W=1: no disk has a replica of the lost keys",
                 (w1.copies, "==", 0, "replicas"),
                 of=(w1.lost, "keys lost"),
             ),
-            check(
+            check_bound(
                 "W=2: every acknowledged write is readable",
                 (w2.lost, "==", 0, "keys unreadable"),
                 of=(w2.acknowledged, "acknowledged"),
             ),
-            check(
+            check_bound(
                 "W=2: after retries, as many writes are acknowledged as with W=1",
                 (w2.acknowledged, "==", w1.acknowledged, "acknowledged"),
                 of=(key_count, "keys"),
@@ -87,12 +87,12 @@ def run_disk_loss_experiment(run: PairRun, key_count: int = KEYS) -> PairOutcome
     )
 
 
-def _disk_loss_metrics(result: DiskLossResult) -> tuple[Figure, ...]:
+def _disk_loss_metrics(result: DiskLossResult) -> tuple[Metric, ...]:
     return (
-        Figure("acknowledged writes lost", result.lost, "keys", code="lost-writes"),
-        Figure("acknowledged", result.acknowledged, "keys", code="acknowledged"),
-        Figure("writes retried on another node", result.unknown, "keys", code="unacknowledged"),
-        Figure(
+        Metric("acknowledged writes lost", result.lost, "keys", code="lost-writes"),
+        Metric("acknowledged", result.acknowledged, "keys", code="acknowledged"),
+        Metric("writes retried on another node", result.unknown, "keys", code="unacknowledged"),
+        Metric(
             "slowest acknowledgement",
             in_seconds(result.slowest_us, 3),
             "s",
@@ -102,31 +102,31 @@ def _disk_loss_metrics(result: DiskLossResult) -> tuple[Figure, ...]:
 
 
 def _measure_disk_loss(
-    run: PairRun, variant: Variant, write_quorum: int, key_count: int
+    run: ExperimentRun, variant: Variant, write_quorum: int, key_count: int
 ) -> DiskLossResult:
-    cluster = PairCluster(run, variant, NODES)
+    cluster = ExperimentCluster(run, variant, NODES)
     world = cluster.world
     rng = Random(f"{run.seed}/write-one")
     isolated = rng.choice(cluster.expected)
     others = [name for name in cluster.expected if name != isolated]
-    owned = islice(cluster.owned_keys(isolated, rng), key_count)
+    owned = islice(cluster.random_owned_keys(isolated, rng), key_count)
     values = {key: b"answer %d" % i for i, key in enumerate(owned)}
 
     world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
     cut_at = world.now
     cluster.log_step(f"{isolated} is partitioned from all other nodes")
     puts = ((isolated, PutRequest(key, value, w=write_quorum)) for key, value in values.items())
-    first_attempts = dict(zip(values, cluster.send_batch(puts, at_once=key_count), strict=True))
-    written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
+    first_attempts = dict(zip(values, cluster.send_batch(puts, concurrency=key_count), strict=True))
+    written = {key: answer.took_us for key, answer in first_attempts.items() if answer.is_write_ack}
     cluster.log_step(
         f"{isolated} receives {key_count} writes with W={write_quorum} and acknowledges {len(written)}"
     )
     retry_keys = [key for key in values if key not in written]
     if retry_keys:
         retries = (PutRequest(key, values[key], w=write_quorum) for key in retry_keys)
-        answers = cluster.send_batch(zip(cycle(others), retries), at_once=key_count)
+        answers = cluster.send_batch(zip(cycle(others), retries), concurrency=key_count)
         for key, answer in zip(retry_keys, answers, strict=True):
-            if answer.written:
+            if answer.is_write_ack:
                 written[key] = first_attempts[key].took_us + answer.took_us
         cluster.log_step(
             f"the client retries {len(retry_keys)} writes on other nodes: {len(written)} acknowledged"
@@ -158,7 +158,7 @@ def _measure_disk_loss(
     )
 
 
-def _count_replicas(cluster: PairCluster, key: bytes) -> int:
+def _count_replicas(cluster: ExperimentCluster, key: bytes) -> int:
     """Return the number of disks that store the key, including disks of nodes that don't own it."""
     partition = partition_of(key, cluster.world.config.ring.partitions)
     hosts = cluster.world.hosts.values()

@@ -11,9 +11,9 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.values.members import NodeId
-from talk.check import check
+from talk.check import check_deck
 from talk.deck.parser import read_deck
-from talk.pictures.rooms import paint_tiles
+from talk.pictures.rooms import paint_room_tiles
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamCluster
 from talk.stage.beam.processes import BeamNodes
 from talk.stage.beam.reader import BeamOutputParser
@@ -54,7 +54,7 @@ nothing is lost: beam lost = 0 at end
 
 async def test_later_slide_audits_the_nodes_that_were_killed_and_split() -> None:
     deck = read_deck(DECK, "deck.md", measures=MEASURES)
-    report = await check(deck, SimulatedBackend(1), lambda _slide: None)
+    report = await check_deck(deck, SimulatedBackend(1), lambda _slide: None)
     assert report.exit_status == 0
     first, second = (claim.measured for claim in report.claims[-2:])
     assert first is not None
@@ -68,9 +68,9 @@ async def test_divider_separates_the_sides_until_the_heal(size: tuple[int, int])
 
     async def rows_after(*commands: str) -> str:
         for command in commands:
-            await cluster.perform(tuple(command.split()))
+            await cluster.run_command(tuple(command.split()))
         cluster.take_new_facts()
-        frame = paint_tiles(Scene(cluster.view, cluster.now), *size)
+        frame = paint_room_tiles(Scene(cluster.view, cluster.now), *size)
         assert frame is not None
         return " ".join(re.findall(r"n\d|SPLIT", "".join(map("".join, frame.chars))))
 
@@ -96,12 +96,12 @@ async def test_output_is_read_while_a_node_restarts(monkeypatch: pytest.MonkeyPa
     lab.inject = lambda *_: asyncio.Event().wait()
     monkeypatch.setattr("talk.stage.beam.processes.BeamLab", lambda *_: lab)
     stdout.feed_data(b"launcher start n3\nload 9 0 -1 0 0\n")
-    nodes = BeamNodes(lines.put_nowait, final=True)
+    nodes = BeamNodes(lines.put_nowait, final_design=True)
     await nodes.start()
     try:
         assert await asyncio.wait_for(lines.get(), 10) == "load 9 0 -1 0 0"
     finally:
-        await nodes.end()
+        await nodes.stop()
 
 
 def test_lost_answers_reach_the_view() -> None:

@@ -43,18 +43,18 @@ def alive(pid: int) -> bool:
 async def test_beam_nodes_execute_commands() -> None:
     cluster = BeamCluster()
     try:
-        await cluster.perform(("crash", "room-11"))
+        await cluster.run_command(("crash", "room-11"))
         cluster.take_new_facts()
-        assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
+        assert re.findall(r"\S*\d", cluster.last_command_status) == ["room-11", "0", "20"]
         for command in ("defaults", "break n2", "begin", "partition n1", "heal", "kill n3"):
-            await cluster.perform(tuple(command.split()))
+            await cluster.run_command(tuple(command.split()))
         await cluster.wait_for_failure_detection()
-        kill = cluster.result.kill
+        kill = cluster.status.kill
         assert kill is not None
         assert (kill.known, kill.survivors) == (True, ("n1", "n2"))
         assert kill.after_s < 10, "a closed socket is detected without ticks"
         assert check_rooms(cluster.view, cluster.now).total == 12
-        assert not cluster.result.recorded
+        assert not cluster.status.recorded
     finally:
         await cluster.stop()
 
@@ -68,14 +68,14 @@ async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> 
     cluster = BeamCluster(final=True)
     try:
         for command in ("final", "kill n3", "split n1,n2"):
-            await cluster.perform(tuple(command.split()))
+            await cluster.run_command(tuple(command.split()))
         # Wait until each side of the network split has acknowledged writes that the other lacks.
         enough = acknowledged(cluster) + 30
         for _ in range(300):
             if acknowledged(cluster) >= enough:
                 break
             await asyncio.sleep(0.1)
-        await cluster.perform(("audit",))
+        await cluster.run_command(("audit",))
         cluster.take_new_facts()
         assert cluster.live, cluster.error_message
         assert cluster.view.load is not None

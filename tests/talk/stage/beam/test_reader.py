@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.values.members import MemberState, NodeId
-from talk.check import check
+from talk.check import check_deck
 from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
 from talk.stage.beam.reader import BeamOutputParser
@@ -131,10 +131,10 @@ def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
     claims, output = SlideClaims(deck.slides[0], ClusterView(), 1), up()
 
     def stay() -> str:
-        claims.observe([], ClusterView(), output.now, 1.0)
+        claims.evaluate_facts([], ClusterView(), output.now, 1.0)
         return format_measurement(claims.judgements[1])
 
-    claims.observe_erlang_facts([], ClusterView(), output.now, starting=True)
+    claims.observe_erlang_facts([], ClusterView(), output.now, nodes_starting=True)
     assert stay() == "starting Erlang"
     claims.observe_erlang_facts([], output.view, output.now)
     assert stay() == "not yet known"
@@ -145,7 +145,7 @@ def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
 @pytest.mark.parametrize(("slide", "claims"), [(HEAL, 2), (CRASH, 3)])
 async def test_recorded_run_satisfies_the_claims(slide: str, claims: int) -> None:
     deck = read_deck(f"A slide\n===\n{slide}", "deck.md", measures=MEASURES)
-    report = await check(deck, SimulatedBackend(1), lambda _slide: None)
+    report = await check_deck(deck, SimulatedBackend(1), lambda _slide: None)
     assert [j.state for j in report.claims] == ["held"] * claims, report.claims
 
 
@@ -156,15 +156,15 @@ async def test_pause_timer_does_not_wait_for_the_nodes_of_the_previous_slide() -
     deck = read_deck(text, "deck.md", measures=MEASURES)
     beam = BeamSlideController(deck, use_real_nodes=False, real_time=False)
     beam.enter_slide(0)
-    await beam.perform(("defaults",))
+    await beam.run_command(("defaults",))
     for _ in range(20):
         await asyncio.sleep(0)
     beam.enter_slide(1)
     beam.cluster.take_new_facts()
-    kill = beam.cluster.result.kill
+    kill = beam.cluster.status.kill
     assert kill is not None
     assert kill.known, "only the pause remains to be done"
-    assert beam.cluster.result.stop is None
+    assert beam.cluster.status.stop is None
     await beam.wait_until_prepared()
     beam.enter_slide(2)
     beam.cluster.take_new_facts()
@@ -178,18 +178,18 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     monkeypatch.setenv("PATH", "")
     cluster = BeamCluster(real_time=False)
     for words in (("link",), ("kill", "n3"), ("pause", "n2")):
-        await cluster.perform(words)
-    cluster.pass_time(90_000_000)
+        await cluster.run_command(words)
+    cluster.advance_clock(90_000_000)
     cluster.take_new_facts()
-    assert "Elixir 1.14" in cluster.result.recorded
-    assert cluster.result.stop is not None
-    assert 45 <= cluster.result.stop.after_s <= 80
+    assert "Elixir 1.14" in cluster.status.recorded
+    assert cluster.status.stop is not None
+    assert 45 <= cluster.status.stop.after_s <= 80
     with pytest.raises(BeamError, match="“crash room-9”"):
-        await cluster.perform(("crash", "room-9"))
+        await cluster.run_command(("crash", "room-9"))
     absent = BeamCluster(recording_path=tmp_path / "none.txt")
     absent.start_in_background()
     await asyncio.sleep(0)
-    assert absent.result.state == "absent"
+    assert absent.status.state == "absent"
     await absent.stop()
 
 
@@ -201,9 +201,9 @@ async def test_nodes_that_do_not_start_are_replaced_by_the_recorded_run(
         (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     cluster = BeamCluster()
-    await cluster.perform(("begin",))
-    assert cluster.result.recorded
-    assert cluster.result.error
+    await cluster.run_command(("begin",))
+    assert cluster.status.recorded
+    assert cluster.status.error
     await cluster.stop()
 
 

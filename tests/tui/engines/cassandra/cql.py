@@ -11,19 +11,23 @@ from typing import Any
 from cluster.runtime import clock
 from cluster.values.members import Address
 from tests.tui.engines.cassandra.servers import Servers, host
-from tui.engines.cassandra.connection import Access, Connection, QueryError, protocol
+from tui.engines.cassandra.connection import Connection, Credentials, QueryError, protocol
 from tui.engines.cassandra.replies import ALLOWED, TABLES, GossipRow
 from tui.engines.errors import PollError
 
 ONE, QUORUM, ALL = 1, 4, 5
-SUPERUSER = Access("cassandra", "cassandra")
-MONITOR = Access("monitor", "secret")
-APP = Access("app", "app")
+SUPERUSER = Credentials("cassandra", "cassandra")
+MONITOR = Credentials("monitor", "secret")
+APP = Credentials("app", "app")
 """The role for reads and writes. The superuser can't log in while half of the nodes are down."""
 
 
 async def execute(
-    servers: Servers, number: int, *statements: str, level: int = ONE, access: Access = SUPERUSER
+    servers: Servers,
+    number: int,
+    *statements: str,
+    level: int = ONE,
+    access: Credentials = SUPERUSER,
 ) -> list[Any]:
     """Run statements on a node, and return the rows of all of them as tuples."""
     connection = Connection(

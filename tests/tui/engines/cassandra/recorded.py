@@ -23,7 +23,7 @@ import pytest
 from cluster.runtime import clock
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.engines.cassandra.adapter import CassandraAdapter, open_engine
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
@@ -188,7 +188,7 @@ class Recorded:
             self.at += 1_000_000
             poll = await self._adapter.look(1_000_000)
             self.view = fold(self.view, self._differ.diff(poll))
-        result = status(self.view, self.at)
+        result = build_status(self.view, self.at)
         self.observations.append(Observation(result, self.view, poll, self._adapter.failure))
         return self.observations[-1]
 

@@ -20,13 +20,13 @@ from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER,
 from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter, open_engine
-from tui.engines.cassandra.connection import Access
-from tui.engines.cassandra.replies import ALLOWED, parse_names
+from tui.engines.cassandra.connection import Credentials
+from tui.engines.cassandra.replies import ALLOWED, parse_name_list
 from tui.sources.polled import read_cluster
-from tui.status.health.incidents import found_silent
-from tui.status.health.restarts import unlisted_hints_blocker
+from tui.status.health.incidents import down_since_first_poll
+from tui.status.health.restarts import delayed_hints_wait_reason
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ async def test_first_poll_reports_an_earlier_failure_without_a_start_time(
     seen = await cluster.look()
     assert seen.diagnoses == ["copies-missing/dead-owner"]
     assert seen.finding.since == 0
-    assert all(found_silent(seen.view, incident) for incident in seen.view.incidents)
+    assert all(down_since_first_poll(seen.view, incident) for incident in seen.view.incidents)
 
 
 async def test_isolated_node_has_its_own_view() -> None:
@@ -119,9 +119,9 @@ async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: 
     view = (await cluster.look(3)).view
     started_at = max(node.started_at for node in view.nodes.values())
     later = started_at + 2 * HINT_DELAY_US
-    assert unlisted_hints_blocker(view, started_at + 5_000_000, 0)
-    assert unlisted_hints_blocker(view, later, later - 5_000_000)
-    assert not unlisted_hints_blocker(view, later, later - HINT_DELAY_US)
+    assert delayed_hints_wait_reason(view, started_at + 5_000_000, 0)
+    assert delayed_hints_wait_reason(view, later, later - 5_000_000)
+    assert not delayed_hints_wait_reason(view, later, later - HINT_DELAY_US)
 
 
 async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> None:
@@ -369,7 +369,7 @@ async def test_slow_gossip_table_is_named_and_not_queried_again() -> None:
 
 @pytest.mark.parametrize("text", ["[dc2, dc1]", '["dc2","dc1"]'])
 def test_list_settings_are_read_in_both_formats(text: str) -> None:
-    assert parse_names(text) == ("dc1", "dc2")
+    assert parse_name_list(text) == ("dc1", "dc2")
 
 
 async def test_what_cannot_be_checked_is_listed() -> None:
@@ -431,7 +431,7 @@ async def test_large_cluster_is_verified_with_few_member_lists(
         large.close()
     assert {host for host, _ in large.queries} == {*large.hosts} - {*closed}
     assert len({host for host, text in large.queries if "peers_v2" in text}) == 16
-    assert status(result.view, result.at).verified
+    assert build_status(result.view, result.at).verified
     assert [f.nodes for f in result.view.troubles if f.alarm] == [closed] * len(closed)
 
 
@@ -447,7 +447,7 @@ async def test_peers_are_read_at_a_separate_tls_port(tmp_path: Path) -> None:
         trust = ssl.create_default_context(cafile=files[0])
         trust.check_hostname = False
         adapter = CassandraAdapter(
-            [Address(f"{cluster.hosts[0]}:{cluster.port}")], Access(tls=trust)
+            [Address(f"{cluster.hosts[0]}:{cluster.port}")], Credentials(tls=trust)
         )
         poll = await adapter.look(0)
         await adapter.close()

@@ -12,8 +12,8 @@ import pytest
 from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import (
     TokenOwner,
+    compute_ring_layout,
     parse_replication_factors,
-    place,
     under_replicated_ranges,
 )
 from tui.view.murmur3 import cassandra_token, token
@@ -79,7 +79,7 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
         expected = getattr(metadata, kind)(options).make_token_replica_map(hosts, sorted(hosts))
         factors = parse_replication_factors({"class": kind, **options})
         assert factors
-        layout = place(owners, factors)
+        layout = compute_ring_layout(owners, factors)
         actual = {end: {*owners_of(layout, index)} for index, end in enumerate(layout.ends)}
         assert actual.keys() == {token.value for token in expected}
         # If a node has several tokens, the driver can list it twice and so omit another replica.
@@ -94,7 +94,7 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
 
 
 def test_range_of_one_token_is_not_overlooked() -> None:
-    layout = place((owner("a", "dc", "r", 0), owner("b", "dc", "r", 1)), (("dc", 1),))
+    layout = compute_ring_layout((owner("a", "dc", "r", 0), owner("b", "dc", "r", 1)), (("dc", 1),))
     assert under_replicated_ranges(layout, {NodeId("a")}, 1) == ({"b"}, 2.0**-64)
 
 

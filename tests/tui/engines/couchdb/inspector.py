@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from time import monotonic
 
 from tests.tui.engines.scenario import Observation
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.engines.couchdb.adapter import open_engine
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
@@ -29,7 +29,9 @@ class Inspector:
         self._view = fold(self._view, self._differ.diff(poll))
         steps = [finding.next_step for finding in poll.findings if finding.next_step]
         assert len(steps) <= 1, steps
-        return Observation(status(self._view, poll.at), self._view, poll, self.adapter.failure)
+        return Observation(
+            build_status(self._view, poll.at), self._view, poll, self.adapter.failure
+        )
 
     async def until(
         self, condition: Callable[[Observation], object], within_s: float = 30.0

@@ -11,7 +11,7 @@ from cluster.values.members import NodeId
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step, stages
 from tests.tui.engines.scenario import Observation
-from tui.cli.text.status_report import prediction
+from tui.cli.text.status_report import predict_outage
 from tui.engines.couchdb.recovery import CATCH_UP
 from tui.engines.couchdb.shard_maps import Placement, comparable_ranges
 
@@ -176,10 +176,10 @@ async def test_prediction_takes_short_names_and_shows_the_logins(
     for name in ("_replicator", "_users"):
         cluster.put(shard_map(name, {WHOLE: [C1]}))
     seen = await inspector.settled()
-    result = prediction(seen.view, seen.poll.at, ["c1", "127.0.0.11"])
+    result = predict_outage(seen.view, seen.poll.at, ["c1", "127.0.0.11"])
     assert (result.nodes, ["_users" in f.subject for f in result.failures]) == ([C1], [True])
     with pytest.raises(ValueError, match="c1@127"):
-        prediction(seen.view, seen.poll.at, ["c"])
+        predict_outage(seen.view, seen.poll.at, ["c"])
 
 
 async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: FakeCluster) -> None:
@@ -189,4 +189,4 @@ async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: F
         seen = await inspector.settled()
     assert alarms(seen) == ["idle-member-down"]
     with pytest.raises(ValueError, match="c5@127"):  # Two nodes share this host.
-        prediction(seen.view, seen.poll.at, ["127.0.0.11"])
+        predict_outage(seen.view, seen.poll.at, ["127.0.0.11"])

@@ -24,7 +24,7 @@ async def test_healthy_cluster_is_discovered_from_one_node(
     assert (seen.status.fine, seen.poll.skipped_checks) == (True, ())
     assert sorted(seen.view.nodes) == [C1, C2, C3, C4]
     (ring,) = seen.view.observed.rings
-    assert (ring.names, ring.agreed, ring.layout.quorum) == (("quiz",), True, 2)
+    assert (ring.names, ring.all_nodes_agree, ring.layout.quorum) == (("quiz",), True, 2)
     assert set(ownership_fractions(ring.layout).values()) == {0.75}
 
 

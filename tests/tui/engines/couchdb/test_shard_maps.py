@@ -5,11 +5,17 @@ from __future__ import annotations
 import json
 
 from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard_map
-from tui.engines.couchdb.copies import COUNT_GRACE_US, Plan, ReplicaState, ReplicaTracker, Shard
+from tui.engines.couchdb.copies import (
+    COUNT_GRACE_US,
+    ReplicaState,
+    ReplicaTracker,
+    Shard,
+    ShardReadPlan,
+)
 from tui.engines.couchdb.shard_maps import ShardMap, parse_shard_map, to_ring_layout
 from tui.status.state.observed import place_key, range_bounds
 from tui.view.key_hashes import KEY_HASHES, document_id_error
-from tui.view.ring_ranges import below, owners_of
+from tui.view.ring_ranges import degraded_count_and_share, owners_of
 
 
 def parsed(document: Document) -> ShardMap:
@@ -29,7 +35,7 @@ def test_partly_split_shard_keeps_all_its_copies() -> None:
     halves = {"00000000-3fffffff": [C1], "40000000-7fffffff": [C1], "00000000-7fffffff": [C2, C3]}
     layout = to_ring_layout(parsed(shard_map("db", halves)).placement)
     assert [owners_of(layout, index) for index in range(3)] == [(C1, C2, C3), (C1, C2, C3), ()]
-    assert below(layout, (), 1) == (1, 0.5)
+    assert degraded_count_and_share(layout, (), 1) == (1, 0.5)
 
 
 def test_partitioned_database_hashes_only_the_partition() -> None:
@@ -44,7 +50,7 @@ def test_partitioned_database_hashes_only_the_partition() -> None:
 
 def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
     tracker, shard = ReplicaTracker(), Shard("db", ".1", "00000000-ffffffff")
-    plan: Plan = {shard: dict.fromkeys((C1, C2), (shard.range,))}
+    plan: ShardReadPlan = {shard: dict.fromkeys((C1, C2), (shard.range,))}
 
     def read(step: int, ahead: int, trailing: int) -> list[int]:
         copies = {C1: ReplicaState("a", ahead), C2: ReplicaState("b", trailing)}

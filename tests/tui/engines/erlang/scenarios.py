@@ -9,7 +9,12 @@ from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.health.checker import LASTS_US, ErlangHealthChecker
 from tui.engines.erlang.readers.stopped_applications import NodeApplications
-from tui.engines.erlang.replies import BeamNodeState, MnesiaTable, UnreachableNodes, mnesia_lock
+from tui.engines.erlang.replies import (
+    BeamNodeState,
+    MnesiaTable,
+    UnreachableNodes,
+    parse_blocking_lock,
+)
 
 A, B, C, D = (NodeId(f"{name}@h") for name in "abcd")
 ALL = frozenset((A, B, C, D))
@@ -78,7 +83,9 @@ def with_lock(transaction):
     holder = (Atom("tid"), transaction, Pid(Atom(B), 620, 0, 7))
     waiter = (Atom("tid"), 30, Pid(Atom(A), 9, 0, 7))
     reply = (2, [Atom("score")] * 2, [waiter, (Atom("tid"), 31, None)], [waiter, holder])
-    return changed(nodes(*ALL, mnesia_nodes=ALL), A, lock=mnesia_lock((Atom("value"), reply, [])))
+    return changed(
+        nodes(*ALL, mnesia_nodes=ALL), A, lock=parse_blocking_lock((Atom("value"), reply, []))
+    )
 
 
 def in_memory(*names):

@@ -351,7 +351,7 @@ async def test_cookie_is_read_from_the_default_location(
     async with Fake(NAME, plain(NAME)).up() as fake:
         monkeypatch.setenv("ERL_EPMD_PORT", str(fake.epmd))
         source = ExternalClusterSource(f"erlang://{NAME}")
-        assert await source.look()
+        assert await source.poll_once()
         assert source.failure is None
         await source.close()
 

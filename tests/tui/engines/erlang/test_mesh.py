@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 from cluster.values.members import MemberState, NodeId
-from tui.engines.erlang.mesh import FORGOTTEN_S, JOINING_S, ConnectedNodes, ErlangMesh, components
+from tui.engines.erlang.mesh import (
+    FORGOTTEN_S,
+    JOINING_S,
+    ConnectedNodes,
+    ErlangMesh,
+    component_by_node,
+)
 
 A, B, C = (NodeId(f"{name}@h") for name in "abc")
 ALIVE, DEAD = MemberState.ALIVE, MemberState.DEAD
@@ -110,5 +116,5 @@ def test_lost_connection_recorded_by_global_marks_the_peer_as_dead() -> None:
 
 
 def test_components_group_connected_nodes() -> None:
-    parts = components({A: listing(B), C: listing()})
+    parts = component_by_node({A: listing(B), C: listing()})
     assert parts == {A: frozenset((A, B)), B: frozenset((A, B)), C: frozenset((C,))}

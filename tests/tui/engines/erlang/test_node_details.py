@@ -7,24 +7,24 @@ import pytest
 from cluster.values.snapshot import ProcessRow
 from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.dist.terms import Atom, ErlangRecord, Map, Term
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
+from tui.engines.erlang.node_details import NodeResponses, ProcessCount, detail_rows
 from tui.engines.erlang.replies import (
     as_integer,
     charlist_to_str,
     format_term,
+    parse_app_versions,
     parse_bytes_by_category,
-    versions,
 )
-from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallResult
 
 
 def test_node_without_responses_has_no_lines() -> None:
-    assert detail_rows(ErlangAnswers()) == ()
+    assert detail_rows(NodeResponses()) == ()
 
 
 @pytest.mark.wording
 def test_each_reported_value_has_a_line() -> None:
-    responses = ErlangAnswers(
+    responses = NodeResponses(
         run_queue=3,
         processes=1_204,
         processes_max=262_144,
@@ -66,7 +66,7 @@ def test_each_reported_value_has_a_line() -> None:
 
 @pytest.mark.wording
 def test_counted_and_undecodable_values_have_lines() -> None:
-    answers = ErlangAnswers(groups=(), groups_total=100_001, unread={"global:registered_names"})
+    answers = NodeResponses(groups=(), groups_total=100_001, unread={"global:registered_names"})
     assert dict(detail_rows(answers)) == {
         "pg groups": "100,001 (too many to list)",
         "not understood": "global:registered_names",
@@ -75,10 +75,10 @@ def test_counted_and_undecodable_values_have_lines() -> None:
 
 def test_unexpected_responses_parse_as_empty() -> None:
     mixed: list[Term] = [1, (2,), Map(())]
-    answers: list[CallAnswer] = [NO_ANSWER, Atom("undefined"), b"x", 7, [], mixed]
+    answers: list[CallResult] = [NO_ANSWER, Atom("undefined"), b"x", 7, [], mixed]
     for odd in answers:
         assert parse_bytes_by_category(odd) == {}
-        assert versions(odd) == {}
+        assert parse_app_versions(odd) == {}
         assert isinstance(charlist_to_str(odd), str)
         assert isinstance(as_integer(odd, -1), int)
 

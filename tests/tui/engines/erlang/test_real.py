@@ -21,15 +21,15 @@ from cluster.facts import ServiceObserved
 from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
 from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.compat.sources import poll_once
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
+from tui.engines.erlang.node_details import NodeResponses, ProcessCount, detail_rows
 from tui.engines.erlang.rpc.calls import RemoteCall, is_call_allowed
 from tui.fold.fold import fold
 from tui.sources.polled import ExternalClusterSource, read_cluster
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.model import ClusterView
 
 pytestmark = [
@@ -64,7 +64,7 @@ async def seen(source: ExternalClusterSource, *names: NodeId) -> ClusterView:
     """Poll the cluster until all the given nodes have been discovered."""
     view, deadline = ClusterView(), monotonic() + 60
     while not set(names) <= set(view.nodes):
-        view = fold(view, await source.look())
+        view = fold(view, await source.poll_once())
         assert monotonic() < deadline, (source.error, list(view.nodes))
     return view
 
@@ -127,11 +127,11 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
             assert "not-connected" not in watch.codes
             # A new adapter never saw n3 run a workload, so it doesn't report n3 as missing.
             view, at, _ = await poll_once(some.address(N1))
-            assert status(view, at).reasons == []
+            assert build_status(view, at).reasons == []
             assert diagnoses(view) == [("former-peer", ())]
-            assert N3 in verdict(view, at).whole
+            assert N3 in verdict(view, at).full_text
             view, at, _ = await poll_once(some.address(N1, N2, N3))
-            (reason,) = status(view, at).reasons
+            (reason,) = build_status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N3])
             incident = watch.incident(N3)
             assert incident is not None
@@ -156,14 +156,14 @@ async def test_down_node_is_distinguished_from_restarted_isolated_node(
         one, three = await asyncio.gather(some.node(N1), some.node(N3))
         await linked([one, three])
         view, at, _ = await poll_once(some.address(N1, N2, N3))
-        (reason,) = status(view, at).reasons
+        (reason,) = build_status(view, at).reasons
         assert (reason.word, reason.nodes) == ("member-away", [N2])
         assert diagnoses(view) == [("node-down", (N2,))]
         two = await some.node(N2)
         # In the first round, n2 has never been connected. In the second round, it has restarted.
         for _ in range(2):
             view, at, _ = await poll_once(some.address(N1, N2, N3))
-            (reason,) = status(view, at).reasons
+            (reason,) = build_status(view, at).reasons
             assert (reason.word, reason.nodes) == ("links-missing", [N2])
             assert diagnoses(view) == [("node-isolated", (N2,))]
             assert "net_kernel:connect_node" in verdict(view, at).text
@@ -187,7 +187,7 @@ async def test_closed_remote_shell_raises_no_alarm(tmp_path: Path) -> None:
                 "n3 has left",
                 lambda: {watch.state_of(N1, N3), watch.state_of(N2, N3)} == {MemberState.LEFT},
             )
-            assert status(watch.view, now()).reasons == []
+            assert build_status(watch.view, now()).reasons == []
         finally:
             await watch.source.close()
 
@@ -215,7 +215,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
                 "two sides",
                 lambda: all(watch.state_of(*pair) is state for pair, state in sides.items()),
             )
-            assert not agreement(watch.view, now()).all
+            assert not member_agreement(watch.view, now()).all_agree
             assert not watch.agree(3)
             assert all(node.connected for node in watch.view.nodes.values()), "all three are heard"
             incident = watch.incident(N3)
@@ -258,7 +258,7 @@ async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> N
         before = [await node.evaluate(RESTS) for node in nodes]
         source = ExternalClusterSource(some.address(N2))
         for _ in range(3):
-            await source.look()
+            await source.poll_once()
         assert [await node.evaluate(RESTS) for node in nodes] == before
         await source.close()
 
@@ -293,7 +293,7 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
         deadline = monotonic() + 60
         while not all_kinds <= set(calls) or not any(f == "expr" for _, f, _ in calls):
             assert monotonic() < deadline, calls
-            await source.look()
+            await source.poll_once()
             output = await node.evaluate(query)
             assert "something_else" not in output
             calls = re.findall(r"\{asked,(\w+),(\w+),\[([^\]]*)\]\}", output)
@@ -325,7 +325,7 @@ async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_pa
         assert source.error == "", "one of the two can be read"
         await source.close()
         wrong = ExternalClusterSource(some.address(other.name))
-        assert await wrong.look() == []
+        assert await wrong.poll_once() == []
         assert wrong.failure is not None
         assert wrong.failure.kind == "auth"
         assert some.cookie not in wrong.error
@@ -345,7 +345,7 @@ async def test_paused_node_times_out_while_its_peers_are_still_polled(tmp_path: 
             await watch.until("n2 silent", lambda: not watch.view.nodes[N2].connected)
             assert watch.state_of(N1, N2) is ALIVE, "Erlang has not noticed"
             view, at, _ = await poll_once(some.address(N1))
-            (reason,) = status(view, at).reasons
+            (reason,) = build_status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N2])
             assert diagnoses(view) == [("node-stuck", (N2,))]
             failure = (await read_cluster(some.address(N2))).failure
@@ -383,9 +383,9 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
         source = ExternalClusterSource(some.address(N1))
         view = await seen(source, N1, N2)
         while not view.nodes[N1].applications:  # The supervision trees are read in the background.
-            view = fold(view, await source.look())
+            view = fold(view, await source.poll_once())
         first, second = (dict(view.nodes[name].extras) for name in (N1, N2))
-        on_first = ErlangAnswers(
+        on_first = NodeResponses(
             names=(ProcessCount("leader", 1, 1),),
             names_total=1,
             groups=(ProcessCount("chat", 1, 2),),
@@ -393,13 +393,13 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
             mnesia_nodes=(N1,) if stored else (),
             mnesia_tables=1,
         )
-        on_second = ErlangAnswers(names=(ProcessCount("leader", 0, 1),), names_total=1)
+        on_second = NodeResponses(names=(ProcessCount("leader", 0, 1),), names_total=1)
         assert set(detail_rows(on_first)) <= set(first.items())
         assert set(detail_rows(on_second)) <= set(second.items())
         assert ("Mnesia" in first) == stored
         assert "Mnesia" not in second, "it is asked only where it runs"
         assert int(first["processes"]) > 20
-        ((tables_label, _),) = detail_rows(ErlangAnswers(tables=1))
+        ((tables_label, _),) = detail_rows(NodeResponses(tables=1))
         assert first[tables_label].partition(":")[0].isdigit()
         running = {each.name: each.processes for each in view.nodes[N1].applications}
         assert running["stdlib"] == ()
@@ -429,13 +429,13 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         await nodes[0].until("length(mnesia:system_info(running_db_nodes))", "2")
         await linked(nodes)
         view, at, _ = await poll_once(some.address(N1))
-        (reason,) = status(view, at).reasons
+        (reason,) = build_status(view, at).reasons
         assert reason.word == "data-diverges"
         assert view.troubles[0].subcode.startswith("mnesia-split")
         await nodes[2].evaluate("application:stop(mnesia)")
         await nodes[2].evaluate(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))
-        words = [reason.word for reason in status(view, at).reasons]
+        words = [reason.word for reason in build_status(view, at).reasons]
         assert words[:2] == ["copies-missing", "links-missing"]
 
 
@@ -460,10 +460,10 @@ async def test_stopped_application_on_a_running_node_is_reported(tmp_path: Path)
         for node in (one, two):
             assert await node.evaluate(" ".join(QUIZ.split())) == "ok"
         view, at, _ = await poll_once(some.address(N1))
-        assert status(view, at).reasons == []
+        assert build_status(view, at).reasons == []
         await two.evaluate("exit(whereis(quiz_top), kill)")
         view, at, _ = await poll_once(some.address(N1))
-        (reason,) = status(view, at).reasons
+        (reason,) = build_status(view, at).reasons
         assert (reason.word, reason.nodes) == ("application-stopped", [N2])
         assert diagnoses(view) == [("stopped-on-some-nodes", (N2,))]
         assert "`quiz`" in verdict(view, at).text
@@ -473,7 +473,7 @@ async def test_stopped_application_on_a_running_node_is_reported(tmp_path: Path)
         await one.evaluate("mnesia:start()")
         await one.evaluate("mnesia:stop()")
         view, at, _ = await poll_once(some.address(N1))
-        (reason,) = status(view, at).reasons
+        (reason,) = build_status(view, at).reasons
         assert (reason.word, reason.nodes) == ("queries-refused", [N1])
         assert diagnoses(view) == [("mnesia-stopped-everywhere", (N1,))]
 

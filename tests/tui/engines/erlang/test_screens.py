@@ -10,10 +10,10 @@ from cluster.values.snapshot import EngineInfo, ProcessRow, RunningApplication, 
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
-from tui.dashboard.selection import Selection, after_key
+from tui.cli.text.status_report import build_status
+from tui.dashboard.selection import Selection, apply_shortcut
 from tui.draw.frame import Frame
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
+from tui.engines.erlang.node_details import NodeResponses, ProcessCount, detail_rows
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -56,7 +56,7 @@ APPLICATIONS = (
     RunningApplication("kernel", "8.5.3", (SupervisedProcess(0, "<0.48.0>", "kernel_sup", "kernel", True, 15, 0),)),
     RunningApplication("stdlib", "4.2"),
 )  # fmt: skip
-SAID = ErlangAnswers(
+SAID = NodeResponses(
     run_queue=2,
     processes=1_204,
     processes_max=262_144,
@@ -193,14 +193,14 @@ def test_only_the_busiest_of_similar_workers_are_drawn() -> None:
 
 def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
     view = scene().view
-    opened = after_key(Selection("node", selected=NAMES[1]), "applications", view, START)
+    opened = apply_shortcut(Selection("node", selected=NAMES[1]), "applications", view, START)
     assert (opened.screen, opened.selected) == ("applications", NAMES[1])
-    beside = after_key(opened, "right", view, START)
+    beside = apply_shortcut(opened, "right", view, START)
     assert beside.application == "kernel", "libraries are passed over"
-    assert after_key(beside, "right", view, START).application == "quiz"
-    assert after_key(beside, "back", view, START).screen == "node"
+    assert apply_shortcut(beside, "right", view, START).application == "quiz"
+    assert apply_shortcut(beside, "back", view, START).screen == "node"
     untold = fold(ClusterView(), [])
-    assert after_key(Selection("node"), "applications", untold, START).screen == "node"
+    assert apply_shortcut(Selection("node"), "applications", untold, START).screen == "node"
 
 
 @pytest.mark.wording
@@ -213,7 +213,7 @@ def test_help_lists_the_applications_shortcut_only_if_available() -> None:
 
 def test_status_lists_each_process_with_its_supervisor() -> None:
     shown = scene()
-    quiz, *_ = status(shown.view, shown.now).nodes[0].applications
+    quiz, *_ = build_status(shown.view, shown.now).nodes[0].applications
     router = next(each for each in quiz.processes if each.name == "Quiz.Router")
     assert (router.type, router.supervisor, router.messages) == ("worker", "<0.300.0>", 3_104)
     assert quiz.processes[0].children == 4
@@ -226,14 +226,14 @@ def test_unconnected_nodes_do_not_agree() -> None:
     }
     poll = Poll(START, 250_000, rows, {}, ENGINE_INFO)
     view = fold(ClusterView(), PollDiffer(START // 1_000).diff(poll))
-    assert [reason.word for reason in status(view, START).reasons] == ["unconnected"]
-    assert not status(view, START).fine
+    assert [reason.word for reason in build_status(view, START).reasons] == ["unconnected"]
+    assert not build_status(view, START).fine
 
 
 @pytest.mark.wording
 def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
-    document = status(shown.view, shown.now)
+    document = build_status(shown.view, shown.now)
     head, *lines = status_text(document)[1:]
     assert head.split() == ["node", "state", "seen", "by", "details"]
     assert lines[0].endswith("longest queue 3,104 at Quiz.Router, run queue 2, processes 1,204")

@@ -9,7 +9,7 @@ from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node
 from tui.engines.erlang.dist.terms import Atom, Opaque, Term
-from tui.engines.erlang.node_details import ErlangAnswers, detail_rows
+from tui.engines.erlang.node_details import NodeResponses, detail_rows
 from tui.engines.erlang.readers.node import COUNTED_MAX
 from tui.engines.poll import Poll
 
@@ -56,19 +56,19 @@ async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
 
 
 def shows(poll: Poll, **answers) -> bool:
-    """Return whether the polled node's details contain the lines that `ErlangAnswers(**answers)`
+    """Return whether the polled node's details contain the lines that `NodeResponses(**answers)`
     would produce.
     """
-    expected = set(detail_rows(ErlangAnswers(**answers)))
+    expected = set(detail_rows(NodeResponses(**answers)))
     assert expected
     return NodeId(NAME) in poll.rows and expected <= set(poll.rows[NodeId(NAME)].extras)
 
 
 def line_for(poll: Poll, **answers) -> str | None:
     """Return the text of one line in the polled node's details. `answers` are the fields of
-    `ErlangAnswers` that produce the line's label.
+    `NodeResponses` that produce the line's label.
     """
-    ((label, _),) = detail_rows(ErlangAnswers(**answers))
+    ((label, _),) = detail_rows(NodeResponses(**answers))
     return dict(poll.rows[NodeId(NAME)].extras).get(label) if NodeId(NAME) in poll.rows else None
 
 

@@ -19,7 +19,7 @@ from aiohttp import web
 
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
-from tui.cli.text.status_report import Status, status
+from tui.cli.text.status_report import Status, build_status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
 from tui.engines.etcd.replies import is_wanted_metric
@@ -129,7 +129,7 @@ class Recorded:
             await self._reads_end()
             self.view = fold(self.view, self._differ.diff(self._poll))
             self.unsettled = self._poll.unsettled
-        result = status(self.view, self.at)
+        result = build_status(self.view, self.at)
         self.observations.append(Observation(result, self.view, self._poll, self.adapter.failure))
         return result
 

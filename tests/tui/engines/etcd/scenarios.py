@@ -39,7 +39,7 @@ def shorten(patch: pytest.MonkeyPatch, seconds: float, *limits: str) -> None:
 
 
 def id_of(cluster: Recorded, port: str) -> int:
-    return etcd_member.read(
+    return etcd_member.decode_json(
         cluster.answers[port][etcd_member.STATUS].encode(), etcd_member.Status
     ).header.member_id
 

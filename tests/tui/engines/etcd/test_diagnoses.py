@@ -26,7 +26,7 @@ from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client
 from tui.engines.etcd.client import METRICS, STATUS, EtcdError
 from tui.engines.etcd.probes import fetch_members
-from tui.engines.etcd.replies import WAL_FSYNC, Member, parse_peer_port
+from tui.engines.etcd.replies import WAL_FSYNC, Member, parse_peer_scheme_and_port
 from tui.engines.http import HttpClient
 
 needs_etcdctl = pytest.mark.skipif(
@@ -134,7 +134,10 @@ async def test_learner_without_a_member_list_reports_its_alarms(cluster: Recorde
     ],
 )
 def test_peer_port_is_read_from_the_command_line(arguments: list[str], expected: object) -> None:
-    assert parse_peer_port(json.dumps({"cmdline": ["etcd", *arguments]}).encode()) == expected
+    assert (
+        parse_peer_scheme_and_port(json.dumps({"cmdline": ["etcd", *arguments]}).encode())
+        == expected
+    )
 
 
 async def test_member_list_of_another_cluster_is_ignored() -> None:

@@ -17,7 +17,7 @@ from tests.tui.engines.etcd.scenarios import AT_N3, shorten
 from tests.tui.engines.etcd.servers import MISSING, SERVER, Members
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.watcher import now, watching
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollError
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
@@ -255,11 +255,13 @@ async def test_single_slow_read_does_not_count_as_sustained(
 
     monkeypatch.setattr(etcd.clock, "now", lambda: now)
     access = Slow("", "", None)
-    endpoint = Endpoint[etcd_member.EtcdMember]([Address("127.0.0.1:1")], lambda: None, listed=True)
+    endpoint = Endpoint[etcd_member.EtcdMember](
+        [Address("127.0.0.1:1")], lambda: None, is_seed=True
+    )
     member = etcd_member.EtcdMember(endpoint, access, lambda: False)
     for access.took_s, lasts_s, longest_s in ((4, 4, 4), (0.01, 0, 0), (1, 1, 1), (3, 4, 3)):
-        await member.try_read()
-        assert member.slowness(now) == (lasts_s * 1_000_000, longest_s * 1_000_000)
+        await member.measure_read_latency()
+        assert member.read_slowness(now) == (lasts_s * 1_000_000, longest_s * 1_000_000)
 
 
 async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play) -> None:
@@ -364,7 +366,11 @@ async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
             return [n.name for n in nodes if n.rule.leads and seen.agreed(n.name) is not None]
 
         def fine() -> bool:
-            return len(seen.view.nodes) == 3 and status(seen.view, now()).fine and bool(leaders())
+            return (
+                len(seen.view.nodes) == 3
+                and build_status(seen.view, now()).fine
+                and bool(leaders())
+            )
 
         await seen.until("three that agree", fine)
         (first,) = leaders()

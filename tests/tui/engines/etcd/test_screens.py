@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.tui.engines.etcd import scenarios
-from tui.screens.observed.picture import is_picture_informative
+from tui.screens.observed.picture import is_diagram_worth_showing
 from tui.screens.registry import paint_screen
 
 
@@ -30,4 +30,4 @@ async def test_keys_tab_does_not_offer_traces():
 @pytest.mark.parametrize("case", ["dead", "lost"])
 async def test_picture_yields_its_space_without_a_quorum(case):
     seen = await scenarios.recording.last(case)
-    assert is_picture_informative(seen.scene) == (case == "dead")
+    assert is_diagram_worth_showing(seen.scene) == (case == "dead")

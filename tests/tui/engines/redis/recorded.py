@@ -24,7 +24,7 @@ from msgspec import Struct, field
 from cluster.runtime import clock
 from tests.tui.engines.redis.servers import CLI
 from tests.tui.engines.scenario import Observation, Session, reschedule
-from tui.cli.text.status_report import Status, status
+from tui.cli.text.status_report import Status, build_status
 from tui.engines.redis import adapter as redis
 from tui.engines.redis import client as redis_node
 from tui.engines.redis import reachability
@@ -170,7 +170,7 @@ class Recorded:
             self._poll = await self.adapter.look(100_000)
             self.view = fold(self.view, self._differ.diff(self._poll))
             self.unsettled = self._poll.unsettled
-        result = status(self.view, self.at)
+        result = build_status(self.view, self.at)
         self.observations.append(Observation(result, self.view, self._poll, self.adapter.failure))
         return result
 

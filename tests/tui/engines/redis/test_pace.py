@@ -17,9 +17,9 @@ from cluster.facts import Fact, TermBegan
 from tests.tui.engines.redis.large import LargeCluster
 from tests.tui.engines.redis.servers import MISSING, SERVER, Servers, polling_commands
 from tests.tui.engines.watcher import Watcher, watching
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.sources.polled import read_cluster
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 
 PRECISION_US = 500_000
 
@@ -32,12 +32,12 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
             cluster.extra_info[900] = "used_memory:9\r\nmaxmemory:5\r\nmaxmemory_policy:noeviction"
         elif fault == "killed":
             cluster.servers[900].close()
-        view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", settle_s=0)
-    assert (status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
+        view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", max_wait_s=0)
+    assert (build_status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
     assert view.troubles[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
     assert view.troubles[-1].subcode == "large-cluster"
     assert cluster.commands["CLUSTER NODES"] == 16
-    assert "not-polled" not in [finding.subcode for finding in findings(view, at)]
+    assert "not-polled" not in [finding.subcode for finding in health_findings(view, at)]
 
 
 @pytest.fixture

@@ -143,7 +143,7 @@ async def test_only_allowed_commands_are_sent() -> None:
         server.info += "\r\nmin_slaves_good_slaves:1"
         source = ExternalClusterSource(f"redis://user:word@127.0.0.1:{server.port}")
         for _ in range(3):
-            await source.look()
+            await source.poll_once()
         await source.close()
         assert set(server.orders) == ALLOWED - {"ACL DRYRUN"}  # A named user skips DRYRUN.
         assert not {word for order in ALLOWED for word in order.split()} & CHANGING
@@ -240,7 +240,7 @@ async def test_error_reply_is_stripped_of_control_characters() -> None:
     async with Scripted() as server:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
-        assert await source.look() == []
+        assert await source.poll_once() == []
         responses = source.error
         await source.close()
     assert "BOO" in responses
@@ -257,8 +257,8 @@ async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> No
     away = f"{B} 127.0.0.1:{gone}@1 slave {A} 0 1795389318793 1 connected\n"
     async with Scripted(OWN + away) as server:
         source = ExternalClusterSource(f"redis://127.0.0.1:{free_port()},127.0.0.1:{server.port}")
-        view = fold(ClusterView(), await source.look())
-        view = fold(view, await source.look())
+        view = fold(ClusterView(), await source.poll_once())
+        view = fold(view, await source.poll_once())
         await source.close()
         assert source.error == ""
         assert set(view.nodes) == {f"r{server.port}", f"r{gone}"}
@@ -273,17 +273,17 @@ async def test_forgotten_node_is_no_longer_polled() -> None:
         removed.nodes = OWN.replace(A, B)
         remaining.nodes = OWN + old
         source = ExternalClusterSource(f"redis://127.0.0.1:{remaining.port}")
-        await source.look()
+        await source.poll_once()
         assert "CLUSTER NODES" in removed.orders
         remaining.nodes, removed.raw = OWN, b"-LOADING for ever\r\n"
-        await source.look()  # The removed node now fails, and no other node lists it.
+        await source.poll_once()  # The removed node now fails, and no other node lists it.
         asked = remaining.orders.count("CLUSTER NODES")
         removed.orders.clear()
         removed.raw = b""
         await asyncio.sleep(0)
         deadline = monotonic() + RedisAdapter.schedule.retry_s + 0.5
         while monotonic() < deadline:
-            await source.look()
+            await source.poll_once()
         assert remaining.orders.count("CLUSTER NODES") > asked
         assert not removed.orders
         await source.close()
@@ -305,7 +305,7 @@ async def test_replica_is_an_owner_once_its_link_has_been_up_since_it_started() 
         async def filling(*said: object) -> int:
             nonlocal view
             server.info = REPLICA.format(*said)
-            view = fold(view, await source.look())
+            view = fold(view, await source.poll_once())
             return view.nodes[name].filling
 
         assert await filling("1", "down", 1) == 256
@@ -331,7 +331,7 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
             down = REPLICA.format("1", "down", 0)
             server.info = f"{down}\r\nmaster_link_down_since_seconds:{since}"
             source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
-            view = fold(ClusterView(), await source.look())
+            view = fold(ClusterView(), await source.poll_once())
             await source.close()
             assert view.nodes[NodeId(f"r{server.port}")].filling == filling
 
@@ -362,7 +362,7 @@ async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() 
         lag = successor = backlog = ""
         while lag != "3.5 MB" or "3.5 MB" not in successor:
             assert monotonic() < deadline, (lag, successor)
-            view = fold(view, await source.look())  # The metrics are reported once per second.
+            view = fold(view, await source.poll_once())  # The metrics are reported once per second.
             lag = view.nodes[NodeId(f"r{replica.port}")].extras[-1][1]
             (_, successor), *_, (_, backlog) = view.nodes[NodeId(f"r{master.port}")].extras
             await asyncio.sleep(0.01)
@@ -379,7 +379,7 @@ async def test_links_are_requested_only_if_they_use_much_memory(link_bytes, requ
     ) as server:
         server.info = f"mem_cluster_links:{link_bytes}\r\n"
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
-        await source.look()
+        await source.poll_once()
         await source.close()
     assert server.orders.count("CLUSTER LINKS") == requests
 
@@ -394,9 +394,9 @@ async def test_unsupported_command_is_sent_once_per_connection(
     )
     async with Scripted(lines) as server:
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
-        view = fold(ClusterView(), await source.look())
+        view = fold(ClusterView(), await source.poll_once())
         for _ in range(5):
-            await source.look()
+            await source.poll_once()
         await source.close()
     assert source.error == ""
     assert server.orders.count("CLUSTER NODES") > 5
@@ -410,7 +410,7 @@ async def test_replication_offsets_are_polled_less_often() -> None:
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         began = monotonic()
         for _ in range(60):
-            await source.look()
+            await source.poll_once()
         turns = (monotonic() - began) // SURVEY_INTERVAL_S + 2
         await source.close()
     assert server.orders.count("CLUSTER NODES") == 60

@@ -18,12 +18,12 @@ from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 from tests.tui.engines.watcher import now, watching
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.compat.sources import poll_once
 from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
-from tui.status.health.findings import findings
-from tui.status.state.agreement import agreement
+from tui.status.health.findings import health_findings
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 
 COMMAND = [sys.executable, str(Path(__file__).parents[4] / "masterless.py")]
@@ -62,7 +62,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
 
         def is_replicated() -> bool:
             counts = partitions_by_replica_count(
-                watcher.view.nodes, agreement(watcher.view, now()), now()
+                watcher.view.nodes, member_agreement(watcher.view, now()), now()
             )
             return watcher.is_healthy(6) and len(counts) == 3 and not any(counts[:2])
 
@@ -88,13 +88,13 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         assert successor in {f"r{port}" for port in six.ports[3:]}
         assert six.say(int(successor[1:]), "ROLE").startswith("master")
         assert watcher.reports("copies-missing/promoted", successor, name)
-        judged = agreement(watcher.view, now())
+        judged = member_agreement(watcher.view, now())
         assert partitions_by_replica_count(watcher.view.nodes, judged, now())[0] == 0, (
             "all slots are covered again"
         )
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
-        news = {(each.code, each.nodes) for each in findings(watcher.view, now())}
+        news = {(each.code, each.nodes) for each in health_findings(watcher.view, now())}
         assert ("node-recovered", (name,)) in news
         assert watcher.view.nodes[NodeId(name)].rule.master == successor
 
@@ -105,7 +105,9 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
 async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Servers) -> None:
     dead = six.ports[1]
     async with watching(f"redis://127.0.0.1:{six.ports[2]}") as watcher:
-        await watcher.until("all six", lambda: len(agreement(watcher.view, now()).observers) == 6)
+        await watcher.until(
+            "all six", lambda: len(member_agreement(watcher.view, now()).observers) == 6
+        )
         ring = common_ring(watcher.view.nodes, now())
         assert ring is not None
         assert (ring.slots, ring.led) == (16_384, True)
@@ -129,10 +131,14 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
 @needs_redis
 async def test_joining_and_forgotten_members_are_tracked(six: Servers) -> None:
     async with watching(f"redis://127.0.0.1:{six.ports[0]}") as watcher:
-        await watcher.until("all six", lambda: len(agreement(watcher.view, now()).observers) == 6)
+        await watcher.until(
+            "all six", lambda: len(member_agreement(watcher.view, now()).observers) == 6
+        )
         new = six.begin(WATCHER)
         six.say(six.ports[0], "CLUSTER", "MEET", "127.0.0.1", str(new))
-        await watcher.until("a seventh", lambda: len(agreement(watcher.view, now()).observers) == 7)
+        await watcher.until(
+            "a seventh", lambda: len(member_agreement(watcher.view, now()).observers) == 7
+        )
         name, id_ = f"r{new}", six.id(new)
         await watcher.until("it alive", lambda: watcher.agreed(name) is MemberState.ALIVE)
         six.kill(new)
@@ -149,7 +155,9 @@ async def test_read_only_user_has_all_required_permissions(
 ) -> None:
     seed = six.ports[5]
     async with watching(f"redis://watcher:secret@127.0.0.1:{seed}") as watcher:
-        await watcher.until("all six", lambda: len(agreement(watcher.view, now()).observers) == 6)
+        await watcher.until(
+            "all six", lambda: len(member_agreement(watcher.view, now()).observers) == 6
+        )
         replica = watcher.view.nodes[NodeId(f"r{seed}")]
         assert not replica.rule.leads
         await watcher.until("memory", lambda: bool(watcher.view.nodes[NodeId(f"r{seed}")].samples))
@@ -189,7 +197,7 @@ def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> N
     assert b"secret" not in kept.read_bytes()
     with Recording(kept) as timeline:
         view = timeline.view_at(timeline.end_us)
-        assert status(view, view.at).verdict == report["verdict"]
+        assert build_status(view, view.at).verdict == report["verdict"]
         assert sum(node.rule.leads for node in view.nodes.values()) == 3
     run("incidents", address, code=2)
     assert "--password-file" in run("status", address.replace("secret", "wrong"), code=3)
@@ -262,8 +270,8 @@ async def test_unresolvable_announced_hostnames_are_not_a_failure(six: Servers) 
         six.say(port, "CONFIG", "SET", "cluster-announce-hostname", f"redis-{port}.example.invalid")
     six.until(first, ".example.invalid", "CLUSTER", "NODES", times=6)
     view, at, _ = await poll_once(f"redis://127.0.0.1:{first}")
-    assert status(view, at).fine
-    assert len(agreement(view, at).observers) == 6, "their IPs answer"
+    assert build_status(view, at).fine
+    assert len(member_agreement(view, at).observers) == 6, "their IPs answer"
 
 
 # --- connection errors ---------------------------------------------------------------------------
@@ -285,7 +293,7 @@ async def test_password_is_required_and_never_echoed(servers: Servers) -> None:
     assert (error.kind, error.subcode) == ("auth", "wrong-password")
     assert "guessed" not in error.detail
     source = ExternalClusterSource(f"redis://:open%2Dsesame@127.0.0.1:{port}")
-    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
+    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.poll_once())
     await source.close()
 
 
@@ -295,7 +303,7 @@ async def test_password_is_required_and_never_echoed(servers: Servers) -> None:
 async def test_password_is_not_sent_to_an_open_node(servers: Servers, user: str) -> None:
     port = servers.begin()
     source = ExternalClusterSource(f"redis://{user}:secret@127.0.0.1:{port}")
-    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
+    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.poll_once())
     await source.close()
     assert "cmdstat_auth" not in servers.say(port, "INFO", "commandstats")
 
@@ -328,7 +336,7 @@ async def test_tls_certificate_is_verified(servers: Servers, tmp_path: Path) -> 
     )
     port = servers.begin(*files, "tls-auth-clients no", tls=True)
     source = ExternalClusterSource(f"rediss://127.0.0.1:{port}?ssl_ca_certs={certificate}")
-    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
+    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.poll_once())
     await source.close()
     assert (await first_error(f"rediss://127.0.0.1:{port}")).subcode == "certificate"
     assert "rediss://" in (await first_error(f"redis://127.0.0.1:{port}")).detail

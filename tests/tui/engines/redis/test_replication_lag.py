@@ -8,13 +8,13 @@ from hypothesis import strategies as st
 
 from cluster.values.members import NodeId
 from tui.engines.redis.replies import (
-    NodesLine,
+    NodeEntry,
     ReplicationOffset,
     bus_queue_rows,
     parse_cluster_nodes,
     parse_send_buffer_sizes,
     parse_shard_offsets,
-    replication_lag,
+    replication_lag_bytes,
     replication_rows,
 )
 
@@ -30,7 +30,7 @@ MB = 1_000_000
 
 
 def words(
-    own: NodesLine, known: list[NodesLine] = KNOWN, **stands: ReplicationOffset
+    own: NodeEntry, known: list[NodeEntry] = KNOWN, **stands: ReplicationOffset
 ) -> list[tuple[str, str]]:
     """Return the (label, value) rows that display a node's replication lag for these offsets."""
     held = {name * 40: standing for name, standing in stands.items()}
@@ -82,9 +82,9 @@ def test_a_link_counts_when_it_has_something_to_send() -> None:
 
 
 def test_replica_lag_is_the_difference_of_the_offsets() -> None:
-    assert replication_lag(online(900), online(400)) == 500
-    assert replication_lag(online(400), online(900)) == 0
-    assert replication_lag(None, online(1)) is None
+    assert replication_lag_bytes(online(900), online(400)) == 500
+    assert replication_lag_bytes(online(400), online(900)) == 0
+    assert replication_lag_bytes(None, online(1)) is None
 
 
 def test_master_names_its_successor_only_if_a_failover_would_lose_much() -> None:

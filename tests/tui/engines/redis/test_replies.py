@@ -10,11 +10,11 @@ from cluster.values.members import MemberState, NodeId
 from tui.engines.redis.replies import (
     PARTITIONS,
     SLOTS,
+    NodeEntry,
     NodeNameAssigner,
-    NodesLine,
     build_ring_table,
-    calls,
-    number,
+    int_or_zero,
+    parse_client_call_count,
     parse_cluster_nodes,
     parse_info,
 )
@@ -80,7 +80,7 @@ def test_migrating_slots_are_counted_per_peer() -> None:
 def test_arbitrary_text_does_not_raise(text: str) -> None:
     assert all(known.port >= 0 for known in parse_cluster_nodes(text))
     parse_info(text)
-    number(text)
+    int_or_zero(text)
 
 
 WORDS = st.one_of(
@@ -110,27 +110,27 @@ def test_info_is_parsed_as_one_field_per_line() -> None:
 
 @pytest.mark.parametrize("text", ["", "-1", "1.5", "٣", "9" * 30, "x"])
 def test_invalid_count_parses_as_zero(text: str) -> None:
-    assert number(text) == 0
+    assert int_or_zero(text) == 0
 
 
 def test_only_client_commands_are_counted() -> None:
-    assert calls("cmdstat_get", "calls=7,usec=9,usec_per_call=1.29") == 7
-    assert calls("cmdstat_cluster|nodes", "calls=7,usec=9") == 0
-    assert calls("cmdstat_replconf", "calls=7,usec=9") == 0
-    assert calls("redis_version", "7.0.15") == 0
-    assert calls("cmdstat_get", "lots") == 0
+    assert parse_client_call_count("cmdstat_get", "calls=7,usec=9,usec_per_call=1.29") == 7
+    assert parse_client_call_count("cmdstat_cluster|nodes", "calls=7,usec=9") == 0
+    assert parse_client_call_count("cmdstat_replconf", "calls=7,usec=9") == 0
+    assert parse_client_call_count("redis_version", "7.0.15") == 0
+    assert parse_client_call_count("cmdstat_get", "lots") == 0
 
 
 # --- names and slots -----------------------------------------------------------------------------
 
 
-def line(id_: str, host: str, port: int, *slots: tuple[int, int], master: str = "") -> NodesLine:
-    return NodesLine(
+def line(id_: str, host: str, port: int, *slots: tuple[int, int], master: str = "") -> NodeEntry:
+    return NodeEntry(
         id_, host, port, frozenset({"slave" if master else "master"}), master, 0, 1, slots, ()
     )
 
 
-def named(*known: NodesLine) -> dict[str, NodeId]:
+def named(*known: NodeEntry) -> dict[str, NodeId]:
     names = NodeNameAssigner()
     names.assign_names(known)
     return names.by_id

@@ -16,7 +16,7 @@ from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons
 from tui.cli.commands.record import record_cluster
 from tui.cli.errors import EXIT_FAILURE, CommandError
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.compat.sources import poll_once
 from tui.engines.poller import Peer
 from tui.engines.serf import client
@@ -28,7 +28,7 @@ from tui.sources import polled as foreign
 from tui.sources.polled import read_cluster
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.model import ClusterView
 
 
@@ -92,7 +92,7 @@ async def test_five_thousand_members_are_read_without_a_timeout() -> None:
         view, now, error = await poll_once(address)
     assert not error
     assert len(view.nodes) == len(members)
-    assert agreement(view, now).observers == ("n1",)
+    assert member_agreement(view, now).observers == ("n1",)
     assessment = assess_health(view, now)
     assert not any(finding.alarm for finding in assessment.findings)
     assert [len(check.nodes) for check in assessment.unverified] == [len(members) - 1]
@@ -109,7 +109,7 @@ async def test_slow_fold_does_not_make_reports_stale(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(foreign, "fold", an_hour)
     async with Agent("n1", "n1", "n2").up() as address:
         view, now, _ = await poll_once(address)
-    assert agreement(view, now).observers == ("n1",)
+    assert member_agreement(view, now).observers == ("n1",)
 
 
 async def test_poll_does_not_wait_for_a_member_that_never_responded(
@@ -131,7 +131,7 @@ async def test_poll_does_not_wait_for_a_member_that_never_responded(
 async def test_tags_of_unpolled_members_are_shown() -> None:
     async with Agent("n1", "n1", "n2").up() as address:
         view, now, _ = await poll_once(address)
-    (asked, other) = status(view, now).nodes
+    (asked, other) = build_status(view, now).nodes
     assert (asked.reporting, other.reporting) == (True, False)
     assert other.tags == {"role": "web"}
     assert other.address == "127.0.0.1:7946"
@@ -200,8 +200,8 @@ def test_diagnosis(scenario: str) -> None:
 def test_stopped_agent_is_reported_by_its_member_name() -> None:
     view, now, _ = result_of("stopped, identified by port")[:3]
     assert view.nodes[NodeId("s2")].process == "gone"
-    assert "127.0.0.1" not in verdict(view, now).whole
-    assert "s3" not in verdict(view, now).whole
+    assert "127.0.0.1" not in verdict(view, now).full_text
+    assert "s3" not in verdict(view, now).full_text
 
 
 def test_all_candidates_for_an_unidentified_agent_are_listed() -> None:

@@ -23,4 +23,4 @@ async def test_unknown_status_is_a_skipped_check() -> None:
 
 def test_only_newer_protocols_are_unknown() -> None:
     members = (SerfMember("s1", "alive", delegate_cur=version) for version in (4, 5, 6))
-    assert [bool(member.unknown_part) for member in members] == [False, False, True]
+    assert [bool(member.unsupported_reason) for member in members] == [False, False, True]

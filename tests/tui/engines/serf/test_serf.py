@@ -29,7 +29,7 @@ from tui.sources.polled import (
     without_secrets,
 )
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.model import ClusterView
 
 SERF = shutil.which("serf")
@@ -110,10 +110,10 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
         await until("a suspicion", lambda: any(isinstance(f, SuspicionRaised) for f in facts))
 
         def dead() -> bool:
-            subject = agreement(view, now()).subjects.get(NodeId("n3"))
+            subject = member_agreement(view, now()).subjects.get(NodeId("n3"))
             if subject is None or subject.majority is None:
                 return False
-            return subject.majority.state is MemberState.DEAD and subject.agreed
+            return subject.majority.state is MemberState.DEAD and subject.is_unanimous
 
         await until("n3 dead for both others", dead)
         incident = next(i for i in view.incidents if i.subject == "n3")

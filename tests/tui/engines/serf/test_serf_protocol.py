@@ -13,16 +13,16 @@ from tui.engines.serf.replies import (
     FRAME_MAX,
     ITEMS_MAX,
     Coordinate,
-    SerfAnswer,
     SerfCoordinate,
     SerfLogLine,
     SerfMembers,
     SerfProtocol,
     SerfProtocolError,
+    SerfResponse,
     SerfStats,
     build_polled_node,
+    convert_body,
     parse_log_fact,
-    read,
     round_trip_us,
 )
 
@@ -64,26 +64,26 @@ WHOLE = header(HANDSHAKE) + header(MONITOR) + b"".join(
 
 def conversation() -> SerfProtocol:
     talk = SerfProtocol()
-    talk.expect(HANDSHAKE, has_body=False)
+    talk.expect_response(HANDSHAKE, has_body=False)
     for seq in (MEMBERS, STATS, PLACE):
-        talk.expect(seq, has_body=True)
-    talk.expect(MONITOR, has_body=False, streams=True)
+        talk.expect_response(seq, has_body=True)
+    talk.expect_response(MONITOR, has_body=False, is_stream=True)
     return talk
 
 
-def understood(answers: list[SerfAnswer]) -> None:
+def understood(answers: list[SerfResponse]) -> None:
     """Parse the responses as the adapter does. Invalid responses raise a protocol error."""
     members, stats = SerfMembers(), SerfStats()
     for answer in answers:
         if answer.seq == MEMBERS:
-            members = read(answer.body, SerfMembers)
+            members = convert_body(answer.body, SerfMembers)
         elif answer.seq == STATS:
-            stats = read(answer.body, SerfStats)
+            stats = convert_body(answer.body, SerfStats)
         elif answer.seq == PLACE:
-            place = read(answer.body, SerfCoordinate)
+            place = convert_body(answer.body, SerfCoordinate)
             round_trip_us(place.coord or Coordinate(), Coordinate([0.0] * 8))
         elif answer.seq == MONITOR and answer.body is not None:
-            parse_log_fact(read(answer.body, SerfLogLine).log, N1, 1)
+            parse_log_fact(convert_body(answer.body, SerfLogLine).log, N1, 1)
     row = build_polled_node(members.members, stats, Address("127.0.0.1:7373"))
     if row is not None:
         assert all(len(name) <= 128 and name.isprintable() for name in row.opinions)
@@ -92,7 +92,7 @@ def understood(answers: list[SerfAnswer]) -> None:
 def test_stream_is_decoded_at_any_chunk_size() -> None:
     for size in (1, 2, 7, 64, len(WHOLE)):
         talk = conversation()
-        found: list[SerfAnswer] = []
+        found: list[SerfResponse] = []
         for start in range(0, len(WHOLE), size):
             found += talk.feed(WHOLE[start : start + size])
         assert [answer.seq for answer in found] == [
@@ -103,7 +103,10 @@ def test_stream_is_decoded_at_any_chunk_size() -> None:
             PLACE,
             MONITOR,
         ]
-        members, stats = read(found[2].body, SerfMembers), read(found[3].body, SerfStats)
+        members, stats = (
+            convert_body(found[2].body, SerfMembers),
+            convert_body(found[3].body, SerfStats),
+        )
         row = build_polled_node(members.members, stats, Address("127.0.0.1:7373"))
         assert row is not None
         assert [opinion.state for opinion in row.opinions.values()] == [
@@ -143,7 +146,7 @@ def test_unknown_fields_and_statuses_are_ignored() -> None:
     }
     (answer,) = conversation().feed(header(MEMBERS) + packed(body))
     row = build_polled_node(
-        read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
+        convert_body(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
     )
     assert row is not None
     assert list(row.opinions) == ["n1"], "a status that nobody knows is no belief"
@@ -153,7 +156,7 @@ def test_invalid_numbers_and_names_are_sanitized() -> None:
     odd = [member("a\x1b[2Jb"), member("x" * 900), {**member("n3"), "Port": -5, "Addr": b"\0" * 16}]
     (answer,) = conversation().feed(header(MEMBERS) + packed({"Members": odd}))
     stats = SerfStats({"name": "n1"}, {"health_score": "²", "event_queue": "9" * 5_000})
-    row = build_polled_node(read(answer.body, SerfMembers).members, stats, Address(""))
+    row = build_polled_node(convert_body(answer.body, SerfMembers).members, stats, Address(""))
     assert row is not None
     assert list(row.opinions) == ["a?[2Jb", "x" * 128, "n3"]
     assert (row.health, row.opinions[NodeId("n3")].address) == (0, "")
@@ -232,7 +235,7 @@ def test_fuzzed_input_does_not_crash_the_decoder_in_a_long_run() -> None:
 def test_member_without_a_coordinate_is_valid() -> None:
     nowhere = {"Adjustment": 0.0, "Error": 0.0, "Height": 0.0, "Vec": None}
     # Serf 0.9.4 sends this response for a dead member.
-    place = read({"Coord": nowhere, "Ok": False}, SerfCoordinate)
+    place = convert_body({"Coord": nowhere, "Ok": False}, SerfCoordinate)
     assert not place.ok
     assert round_trip_us(Coordinate([1.0]), place.coord or Coordinate()) == 0
 
@@ -241,7 +244,7 @@ def test_names_of_128_characters_are_read_whole_from_members_and_logs() -> None:
     name = "rack-" + "9" * 123
     (answer,) = conversation().feed(header(MEMBERS) + packed({"Members": [member(name)]}))
     row = build_polled_node(
-        read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
+        convert_body(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
     )
     assert row is not None
     assert list(row.opinions) == [name]

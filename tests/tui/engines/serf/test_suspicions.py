@@ -27,7 +27,7 @@ class Watched:
         self.at = 1_000_000_000
         self.poll()
         raised = SuspicionRaised(N2, 1, 0, N1, "silent", 0)
-        self.take(self.differ.logged(LoggedFact(self.at, N1, raised, "inferred")))
+        self.take(self.differ.fact_from_log(LoggedFact(self.at, N1, raised, "inferred")))
         assert self.held() is MemberState.SUSPECT
 
     def take(self, *facts: Fact | None) -> None:
@@ -56,6 +56,6 @@ def test_suspect_is_alive_again_after_the_maximum_suspicion_timeout() -> None:
 def test_logged_refutation_ends_the_suspicion_at_once() -> None:
     watched = Watched()
     refuted = SuspicionRefuted(0, MemberState.SUSPECT, N1)
-    watched.take(watched.differ.logged(LoggedFact(watched.at, N2, refuted, "inferred")))
+    watched.take(watched.differ.fact_from_log(LoggedFact(watched.at, N2, refuted, "inferred")))
     watched.poll()
     assert watched.held() is MemberState.ALIVE

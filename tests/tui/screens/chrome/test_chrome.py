@@ -13,15 +13,15 @@ from cluster.facts import WatchSampled
 from tests.tui.picture import assert_golden_chrome, assert_known_roles
 from tests.tui.status.scenarios import SCENARIOS
 from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at
-from tui.draw.frame import Button, Frame, TimeRange, ink_at
+from tui.draw.frame import Button, Frame, TimeRange, style_by_id
 from tui.line_editor import TypedLine
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene
-from tui.screens.chrome.layout import body_box, height_for_body
+from tui.screens.chrome.layout import body_box, screen_height_for
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.sheets.help import paint_help
-from tui.screens.sheets.start import paint_start
+from tui.screens.sheets.start import paint_startup_screen
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import FIGURE, FIGURES_MAX, brief_verdict
 
@@ -59,7 +59,7 @@ def test_the_frame_leaves_the_body_empty(size: tuple[int, int]) -> None:
 
 
 def test_every_number_of_body_rows_has_a_height() -> None:
-    assert all(body_box(80, height_for_body(rows)).height == rows for rows in range(60))
+    assert all(body_box(80, screen_height_for(rows)).height == rows for rows in range(60))
 
 
 @pytest.mark.parametrize("width", [40, 80, 119, 120, 200])
@@ -113,7 +113,7 @@ def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
 @pytest.mark.wording
 def test_the_main_fact_is_bold() -> None:
     frame = chrome((120, 36))
-    cells = zip(frame.chars[1], map(ink_at, frame.inks[1]), strict=True)
+    cells = zip(frame.chars[1], map(style_by_id, frame.inks[1]), strict=True)
     assert "".join(c for c, ink in cells if ink.bold and ink.bg == "warn.bg") == "n4 is dead."
 
 
@@ -148,7 +148,7 @@ def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
 @pytest.mark.parametrize("size", [(1, 1), (5, 4), (40, 12), *SIZES])
 def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) -> None:
     scene = Scene(view_at(QUIET), QUIET, can_inject_faults=True)
-    assert_known_roles(paint_start(scene, *size, "a long stage " * 12, 5))
+    assert_known_roles(paint_startup_screen(scene, *size, "a long stage " * 12, 5))
     for screen in SCREEN_TITLES:
         frame = Frame(*size)
         paint_help(frame, scene, screen)

@@ -11,7 +11,7 @@ from cluster.facts import MessageReceived, MessageSent, WatchSampled
 from tests.tui.picture import assert_golden_body, assert_golden_chrome, assert_known_roles
 from tests.tui.story import BACK, SECOND, START, Teller, names, opening, story
 from tui.fold.fold import fold
-from tui.recording.playback import Move, TimelineView
+from tui.recording.playback import PlaybackCommand, TimelineView
 from tui.scene import Scene
 from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.members.screen import paint as paint_matrix
@@ -20,7 +20,7 @@ from tui.screens.ring.screen import paint as paint_ring
 from tui.view.model import LAB, ClusterView, Simulated
 
 SIZES = [(120, 36), (80, 24)]
-PRESSED: dict[str, tuple[Move, ...]] = {
+PRESSED: dict[str, tuple[PlaybackCommand, ...]] = {
     "live": (),
     "frozen": ("freeze",),
     "marked": ("freeze", "previous_mark", "previous_mark"),
@@ -36,7 +36,7 @@ WORLDS = {
 }
 
 
-def seen(moves: tuple[Move, ...]) -> Scene:
+def seen(moves: tuple[PlaybackCommand, ...]) -> Scene:
     """Play the scripted events until n4 has rejoined, apply the playback commands in `moves`, and
     return the scene.
     """
@@ -45,12 +45,16 @@ def seen(moves: tuple[Move, ...]) -> Scene:
     for first in range(0, len(facts), 200):
         batch = facts[first : first + 200]
         view = fold(view, batch)
-        playback.observe(batch, view, batch[-1].at)
+        playback.append_facts(batch, view, batch[-1].at)
     for move in moves:
-        playback.press(move, BACK)
-    shown, at = playback.moment(view, BACK)
+        playback.apply_command(move, BACK)
+    shown, at = playback.displayed_view_and_time(view, BACK)
     return Scene(
-        shown, at, can_inject_faults=True, frozen=not playback.following, line=playback.line(BACK)
+        shown,
+        at,
+        can_inject_faults=True,
+        frozen=not playback.is_following_live,
+        line=playback.status(BACK),
     )
 
 

@@ -213,7 +213,7 @@ def test_results_are_kept_while_another_schedule_runs() -> None:
     compare = mark_started(select_adjacent_schedule(WHOLE, 1))
     assert compare.playing == "grow-5-to-6"
     assert compare.found.keys() == {"split-2-3"}
-    assert compare.rows_done == 0
+    assert compare.finished_row_count == 0
 
 
 def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
@@ -240,16 +240,16 @@ async def test_cancelling_leaves_no_child_process() -> None:
     one_is_there = asyncio.Event()
 
     def changed() -> None:
-        if player.state.rows_done:
+        if player.state.finished_row_count:
             one_is_there.set()
 
     player = CompareController(changed, output.append)
     before = children()
-    player.press("run")
+    player.try_handle_action("run")
     assert player.state.playing == "split-2-3"
     await one_is_there.wait()
     assert len(children() - before) == 1
-    player.press("run")
+    player.try_handle_action("run")
     (notice,) = output
     assert "split-2-3" in notice
     assert len(children() - before) == 1

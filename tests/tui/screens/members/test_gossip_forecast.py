@@ -14,7 +14,7 @@ from cluster.config import DEMO
 from cluster.values.members import NodeId
 from tests.tui.story import DEAD, MS, SECOND, SUSPECTED, scene_at
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import spread_comparison
+from tui.screens.members.gossip_tree import compare_spread_with_prediction
 from tui.screens.members.screen import paint
 from tui.status.details.metrics import NODES_MAX, gossip_forecast
 from tui.view.model import ClusterView
@@ -49,7 +49,10 @@ def test_forecast_matches_simulated_gossip(nodes: int, within: float) -> None:
     runs = [played(nodes, rng) for _ in range(200)]
     spread = gossip_forecast(nodes, nodes - 1, GOSSIP)
     assert spread is not None
-    for us, k in ((spread.time_to_half_us, (nodes + 1) // 2 - 1), (spread.all_us, nodes - 1)):
+    for us, k in (
+        (spread.time_to_half_us, (nodes + 1) // 2 - 1),
+        (spread.time_to_all_us, nodes - 1),
+    ):
         mean = sum(run[k] for run in runs) / len(runs)
         assert abs(us - mean) <= within * mean
 
@@ -62,7 +65,7 @@ def test_forecast_time_grows_with_the_number_of_nodes(nodes: int, extra: int) ->
     assert more is not None
     assert len(spread.times_us) == nodes
     assert list(spread.times_us) == sorted(spread.times_us)
-    assert spread.all_us <= more.all_us
+    assert spread.time_to_all_us <= more.time_to_all_us
 
 
 def test_larger_fanout_and_shorter_period_reduce_the_forecast_time() -> None:
@@ -72,8 +75,8 @@ def test_larger_fanout_and_shorter_period_reduce_the_forecast_time() -> None:
     assert slow is not None
     assert wide is not None
     assert quick is not None
-    assert wide.all_us < slow.all_us
-    assert quick.all_us == pytest.approx(slow.all_us / 2, abs=1)
+    assert wide.time_to_all_us < slow.time_to_all_us
+    assert quick.time_to_all_us == pytest.approx(slow.time_to_all_us / 2, abs=1)
 
 
 def test_no_forecast_for_a_single_node_or_too_many_nodes() -> None:
@@ -84,10 +87,10 @@ def test_no_forecast_for_a_single_node_or_too_many_nodes() -> None:
 @pytest.mark.wording
 def test_observed_times_are_shown_beside_predicted_times() -> None:
     scene = scene_at(SUSPECTED)
-    found = spread_comparison(scene)
+    found = compare_spread_with_prediction(scene)
     assert found is not None
     assert found.observed_us == (0, 62 * MS, 84 * MS)
-    assert found.time_to_half_us == 62 * MS
+    assert found.time_to_reach_half_us == 62 * MS
     assert not found.has_reached_all_nodes
     shown = screen_text(scene)
     assert "reached 3 of 4  predicted 122 ms" in shown
@@ -106,8 +109,8 @@ def test_without_a_profile_or_news_nothing_is_predicted() -> None:
     scene = scene_at(DEAD)
     nodes = {name: replace(node, profile="") for name, node in scene.view.nodes.items()}
     unknown = replace(scene, view=replace(scene.view, nodes=nodes))
-    assert spread_comparison(unknown) is None
+    assert compare_spread_with_prediction(unknown) is None
     assert "predicted" not in screen_text(unknown)
     assert "reached 4 in 122 ms" in screen_text(unknown)
     alone = {NodeId("n1"): scene.view.nodes[NodeId("n1")]}
-    assert spread_comparison(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None
+    assert compare_spread_with_prediction(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None

@@ -25,7 +25,7 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
-from tui.draw.frame import Frame, Jump, ink_at
+from tui.draw.frame import Frame, ScreenLink, style_by_id
 from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.scene import Scene
@@ -79,7 +79,7 @@ def test_matrix_paints_any_number_of_nodes(count: int) -> None:
 def test_the_news_is_the_latest_change() -> None:
     news = latest_change(scene_at(BACK))
     assert news is not None
-    assert (news.subject, next(iter(news.holders.values())).state.word) == ("n4", "alive")
+    assert (news.subject, next(iter(news.holders.values())).state.label) == ("n4", "alive")
 
 
 def test_join_is_labelled_with_the_joining_nodes() -> None:
@@ -139,7 +139,7 @@ def test_figures_in_a_split_count_the_tiles() -> None:
 )
 def test_tiles_are_filled_by_state(moment: int, fills: set[str]) -> None:
     frame = paint(scene_at(moment), 120, 36)
-    used = {ink_at(index).bg for row in frame.inks[3:24] for index in row[:70]}
+    used = {style_by_id(index).bg for row in frame.inks[3:24] for index in row[:70]}
     assert used & {"node.bg", "warn", "bad"} == {"node.bg", *fills}
 
 
@@ -148,7 +148,7 @@ def test_gossip_tree_indents_each_node_under_its_source() -> None:
     columns = {
         hit.target.node: hit.x
         for hit in frame.link_regions()
-        if isinstance(hit.target, Jump) and hit.y > 2 and hit.target.screen == "node"
+        if isinstance(hit.target, ScreenLink) and hit.y > 2 and hit.target.screen == "node"
     }
     assert columns[NodeId("n2")] < columns[NodeId("n3")] < columns[NodeId("n5")]
 

@@ -27,14 +27,14 @@ from tests.tui.story import (
     story,
 )
 from tests.tui.traced import death, looked, missed, operations, put, text, told, view
-from tui.draw.axis import CutTimeAxis, cut_time_axis
-from tui.draw.frame import Frame, ink_at
+from tui.draw.axis import TimeAxisWithBreaks, build_axis_with_breaks
+from tui.draw.frame import Frame, style_by_id
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages import screen as flow
 from tui.screens.messages.screen import describe_cause
-from tui.screens.messages.true_scale import lay_out_story, untraced_message_lines
-from tui.status.stories.story import STEPS_MAX, Story, TraceStep
+from tui.screens.messages.true_scale import inferred_gossip_lines, lay_out_trace
+from tui.status.stories.story import STEPS_MAX, CausalTrace, TraceStep
 from tui.status.stories.story_selection import TraceSelection, displayed_trace, select_adjacent_step
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import joined
@@ -91,7 +91,7 @@ def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     shown = text(paint(scene, 120, 36))
     quiet = [name for name in scene.view.nodes if name not in held.participants]
     assert f"{' '.join(quiet)} took no part" in shown
-    picture = lay_out_story(scene, held, (0, 3), (120, 25))
+    picture = lay_out_trace(scene, held, (0, 3), (120, 25))
     assert list(picture.rows) == sorted(
         held.participants, key=lambda n: list(scene.view.nodes).index(n)
     )
@@ -112,7 +112,7 @@ def test_selected_step_dims_unrelated_steps() -> None:
 
     def faint(step: object) -> int:
         frame = paint(replace(scene, story_selection=TraceSelection(held, step)), 120, 36)  # type: ignore[arg-type]
-        return sum(ink_at(ink).fg == "faint" for row in frame.inks[4:26] for ink in row)
+        return sum(style_by_id(ink).fg == "faint" for row in frame.inks[4:26] for ink in row)
 
     assert faint(arrow.sent) > faint(None)
     assert faint(held.root) == faint(None)
@@ -154,8 +154,8 @@ def test_more_lanes_than_rows_are_folded_and_counted() -> None:
     seen, now = view()
     scene = Scene(seen, now)
     story_ = select_adjacent_step(seen, now, scene.story_selection, +1).story
-    assert isinstance(story_, Story)
-    picture = lay_out_story(scene, story_, (0, 3), (80, 4))
+    assert isinstance(story_, CausalTrace)
+    picture = lay_out_trace(scene, story_, (0, 3), (80, 4))
     assert len(picture.rows) + len(picture.folded) == len(story_.participants)
     assert picture.folded
 
@@ -167,7 +167,7 @@ TIMES = st.lists(st.integers(0, 5_000_000), min_size=1, max_size=STEPS_MAX)
 
 @given(TIMES, st.integers(24, 200), st.integers(1, 12))
 def test_time_axis_is_monotonic_and_within_bounds(times: list[int], room: int, cut: int) -> None:
-    axis = cut_time_axis(times, 8, 8 + room, cut)
+    axis = build_axis_with_breaks(times, 8, 8 + room, cut)
     columns = [axis.column(at) for at in sorted(times)]
     assert columns == sorted(columns)
     assert all(8 <= column < 8 + room for column in columns)
@@ -175,7 +175,7 @@ def test_time_axis_is_monotonic_and_within_bounds(times: list[int], room: int, c
 
 @given(TIMES, st.integers(24, 200), st.integers(1, 12))
 def test_axis_cut_contains_no_event(times: list[int], room: int, cut: int) -> None:
-    axis = cut_time_axis(times, 0, room, cut)
+    axis = build_axis_with_breaks(times, 0, room, cut)
     columns = {axis.column(at) for at in times}
     for each in axis.cuts:
         assert not columns & set(range(each.left, each.right))
@@ -183,18 +183,18 @@ def test_axis_cut_contains_no_event(times: list[int], room: int, cut: int) -> No
     assert drawn(axis) + sum(each.us for each in axis.cuts) == max(times) - min(times)
 
 
-def drawn(axis: CutTimeAxis) -> int:
+def drawn(axis: TimeAxisWithBreaks) -> int:
     return sum(piece.until - piece.since for piece in axis.pieces)
 
 
 def test_long_idle_period_is_cut_and_its_length_is_kept() -> None:
-    axis = cut_time_axis([0, 900, 1_900, 52_000, 54_000, 354_000], 0, 100, 12)
+    axis = build_axis_with_breaks([0, 900, 1_900, 52_000, 54_000, 354_000], 0, 100, 12)
     assert [each.us for each in axis.cuts] == [50_100, 300_000]
     assert axis.column(1_900) < axis.cuts[0].left < axis.column(52_000)
 
 
 def test_a_steady_story_is_not_cut() -> None:
-    assert cut_time_axis([0, 400, 900, 1_200, 1_900], 0, 100, 12).cuts == ()
+    assert build_axis_with_breaks([0, 400, 900, 1_200, 1_900], 0, 100, 12).cuts == ()
 
 
 def test_clicking_a_lane_selects_its_node() -> None:
@@ -207,7 +207,7 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     scene = scene_at(DEAD)
     story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
-    ways = untraced_message_lines(story)
+    ways = inferred_gossip_lines(story)
     gossiped = {
         (step.fact.payload.reporter, step.fact.node)
         for step in story.steps

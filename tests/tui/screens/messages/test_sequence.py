@@ -25,16 +25,16 @@ from tests.tui.picture import assert_golden, assert_golden_body, assert_known_ro
 from tests.tui.story import DEAD, KILLED, SECOND, START, paused_story, scene_at, split_story
 from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told
 from tests.world import World
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages.screen import paint
-from tui.screens.messages.sequence_diagram import _paint_node_roles, choose_lanes
+from tui.screens.messages.sequence_diagram import _paint_node_roles, choose_lifelines
 from tui.screens.messages.sequence_panel import paint_messages_panel
-from tui.screens.panels.followed import followed_key, shown_arrows
+from tui.screens.panels.followed import highlighted_key, shown_arrows
 from tui.status.health.verdict import brief_verdict
-from tui.status.state.agreement import live_observers, sides
+from tui.status.state.agreement import live_observers, split_sides
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story_playback import NO_STORIES, ROW_US, SavedTraces, refresh_saved_traces
 from tui.status.stories.story_selection import ROW_TARGET, TraceSelection, displayed_trace
@@ -159,23 +159,23 @@ def test_short_diagram_scrolls_to_the_selected_step() -> None:
 def test_large_cluster_has_lifelines_only_for_the_participants() -> None:
     scene = large_cluster()
     assert scene.story_selection.story is not None
-    lanes = choose_lanes(scene, diagram_of(scene), 200)
+    lanes = choose_lifelines(scene, diagram_of(scene), 200)
     assert {lane.name for lane in lanes} == {CLIENT, *scene.story_selection.story.participants}
     assert len(lanes) <= 5
 
 
 def test_wall_is_drawn_only_for_a_story_that_did_not_cross_the_split() -> None:
     split = scene_at(DEAD + 2_000_000, split_story)
-    groups = sides(split.view, split.now)
+    groups = split_sides(split.view, split.now)
     assert len(groups) == 2
     diagram = diagram_of(put(0))
     request = next(row for row in diagram.rows if row.is_arrow and row.source != CLIENT)
     for target, lost, walls in ((groups[0][1], False, 2), (groups[1][0], True, 2), (groups[1][0], False, 1)):  # fmt: skip
         row = replace(request, source=groups[0][0], target=target, lost=lost)
-        lanes = choose_lanes(split, replace(diagram, rows=(row,)), 58)
+        lanes = choose_lifelines(split, replace(diagram, rows=(row,)), 58)
         assert len({lane.side for lane in lanes}) == 1, "the write ended before the split"
         row = replace(row, fact=replace(row.fact, at=split.now))
-        lanes = choose_lanes(split, replace(diagram, rows=(row,)), 58)
+        lanes = choose_lifelines(split, replace(diagram, rows=(row,)), 58)
         assert len({lane.side for lane in lanes}) == walls
 
 
@@ -189,7 +189,7 @@ def test_panel_lights_one_row_after_another_and_all_with_reduced_motion() -> Non
     def lit(scene: Scene) -> int:
         rows = panel(scene).inks[2:11]
         dim = ("", "thread", "faint", "border")
-        return sum(any(ink_at(ink).fg not in dim for ink in row) for row in rows)
+        return sum(any(style_by_id(ink).fg not in dim for ink in row) for row in rows)
 
     assert [lit(playing(put(0), rows)) for rows in (1, 2, 3)] == [1, 2, 3]
     assert lit(replace(playing(put(0), 1), motion=False)) == len(diagram_of(put(0)).rows)
@@ -200,8 +200,8 @@ def test_cluster_picture_gets_the_requests_that_have_played() -> None:
     second = diagram_of(put(0)).rows[1]
     (arrow,) = shown_arrows(playing(put(0), 2))
     assert (arrow.source, arrow.target) == (second.source, second.target)
-    assert followed_key(playing(put(0), 2)) == KEY.decode()
-    assert followed_key(replace(put(0), followed_key="cat")) == "cat"
+    assert highlighted_key(playing(put(0), 2)) == KEY.decode()
+    assert highlighted_key(replace(put(0), followed_key="cat")) == "cat"
 
 
 def test_source_without_a_trace_shows_a_row_for_each_reporting_node() -> None:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact
 from cluster.messages import KINDS
-from cluster.values.snapshot import bucket_midpoint, duration_bucket_index
+from cluster.values.snapshot import bucket_midpoint_us, duration_bucket_index
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import (
     BACK,
@@ -29,9 +29,9 @@ from tests.tui.story import (
     view_at,
 )
 from tui.dashboard.pacing import precompute_charts
-from tui.dashboard.selection import Selection, after_click, after_key
+from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.axis import linear_axis, logarithmic_axis
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
@@ -39,11 +39,11 @@ from tui.screens.metrics.plot_contents import CHARTS
 from tui.screens.metrics.plot_pane import (
     CurveSegment,
     PlotKind,
-    curve_texts,
     paint_pane,
     plot_area_width,
     plot_row_for_fraction,
     rasterize_curves,
+    render_curves,
     render_pane_curves,
 )
 from tui.screens.metrics.screen import paint
@@ -52,7 +52,7 @@ from tui.status.details.metrics import (
     PLOT_TARGET_PREFIX,
     PLOTS,
     PlotName,
-    axis_end,
+    axis_end_us,
     convergence_series,
     gauge_curves,
     latency_curves,
@@ -63,7 +63,7 @@ from tui.status.details.metrics import (
     traffic_unit,
 )
 from tui.view.model import ClusterView
-from tui.view.trace import FAMILIES, family_totals
+from tui.view.trace import FAMILIES, message_counts_by_family
 
 MOMENTS = {"quiet": QUIET, "dead": DEAD, "recovered": RECOVERED}
 
@@ -85,11 +85,11 @@ def test_enlarged_plot_matches_golden_file(plot: PlotName) -> None:
 
 def test_precomputed_charts_are_served_from_the_cache() -> None:
     scene = scene_at(DEAD)
-    curve_texts.cache_clear()
+    render_curves.cache_clear()
     precompute_charts(scene, 120, 36)
-    misses = curve_texts.cache_info().misses
+    misses = render_curves.cache_info().misses
     paint(scene, 120, 36)
-    assert curve_texts.cache_info().misses == misses > 0
+    assert render_curves.cache_info().misses == misses > 0
 
 
 @pytest.mark.wording
@@ -142,13 +142,13 @@ def test_percentiles_cover_the_requests_of_all_nodes() -> None:
     view = view_at(DEAD)
     curves = latency_curves(view, DEAD, 60, "put")
     assert [curve.word for curve in curves] == ["p99", "p95", "p50"]
-    begin, end = axis_end(DEAD, 60) - SECOND, axis_end(DEAD, 60)
+    begin, end = axis_end_us(DEAD, 60) - SECOND, axis_end_us(DEAD, 60)
     times: list[float] = []
     for node in view.nodes.values():
         for sample in node.samples:
             if begin <= sample.at < end:
                 for bucket, count in sample.rates.put_times.items():
-                    times += [bucket_midpoint(bucket)] * count
+                    times += [bucket_midpoint_us(bucket)] * count
     times.sort()
     assert len(times) > 10
     for curve, percent in zip(curves, (99, 95, 50), strict=True):
@@ -157,7 +157,7 @@ def test_percentiles_cover_the_requests_of_all_nodes() -> None:
 
 @given(st.integers(0, 10**10))
 def test_bucket_error_is_at_most_one_sixteenth(us: int) -> None:
-    assert abs(bucket_midpoint(duration_bucket_index(us)) - us) <= us / 16
+    assert abs(bucket_midpoint_us(duration_bucket_index(us)) - us) <= us / 16
     assert (
         duration_bucket_index(us) <= duration_bucket_index(us + 1) <= duration_bucket_index(us) + 1
     )
@@ -189,7 +189,7 @@ def test_curve_label_matches_the_value_in_its_table_row(size: tuple[int, int]) -
 
 def test_curves_stay_unchanged_until_the_next_slot_completes() -> None:
     view = view_at(DEAD)
-    at = axis_end(DEAD, 60) + 300_000
+    at = axis_end_us(DEAD, 60) + 300_000
     pictures = {
         tuple(c.values for c in traffic_curves(view, now, 60)) for now in (at, at + 1, at + 999_999)
     }
@@ -200,14 +200,14 @@ def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     view = view_at(RECOVERED)
     answered, refused = throughput_curves(view, RECOVERED, 60)
     assert view.load is not None
-    assert answered.latest == pytest.approx(view.load.successes * 1e6 / view.load.interval_us)
-    assert refused.latest == 0
+    assert answered.latest_value == pytest.approx(view.load.successes * 1e6 / view.load.interval_us)
+    assert refused.latest_value == 0
     alone = throughput_curves(replace(view, load=None), RECOVERED, 60)
     rates = [
         (s.rates.puts + s.rates.gets) * 1e6 / s.interval_us
         for node in view.nodes.values() for s in node.samples
     ]  # fmt: skip
-    latest = alone[0].latest
+    latest = alone[0].latest_value
     assert latest is not None
     assert 0 < latest <= max(rates) * len(view.nodes)
 
@@ -216,7 +216,9 @@ def test_traffic_adds_up_to_what_the_nodes_sent() -> None:
     view = view_at(QUIET)
     assert traffic_unit(view) == "bytes"
     curves = traffic_curves(view, QUIET, 1)
-    samples = [s for node in view.nodes.values() for s in node.samples if s.at < axis_end(QUIET, 1)]
+    samples = [
+        s for node in view.nodes.values() for s in node.samples if s.at < axis_end_us(QUIET, 1)
+    ]
     if samples:
         means = {
             name: sum(
@@ -246,8 +248,8 @@ def test_every_kind_of_message_belongs_to_exactly_one_family() -> None:
     kinds = list(KINDS.values())
     homes = [[word for word, names in FAMILIES if kind in names] for kind in kinds]
     assert [kind for kind, home in zip(kinds, homes, strict=True) if len(home) != 1] == []
-    assert family_totals({"ping": 3, "a kind of tomorrow": 4})[0] == 3
-    assert sum(family_totals({"ping": 3, "a kind of tomorrow": 4})) == 7
+    assert message_counts_by_family({"ping": 3, "a kind of tomorrow": 4})[0] == 3
+    assert sum(message_counts_by_family({"ping": 3, "a kind of tomorrow": 4})) == 7
 
 
 @pytest.mark.wording
@@ -272,7 +274,7 @@ def test_constant_series_is_drawn_on_the_row_of_its_value(
     share: float, rows: int, width: int
 ) -> None:
     value = round(share * 1_000.0, 1)
-    drawn = curve_texts(width, rows, 1_000.0, ((value,) * width,), "line", "ascii")
+    drawn = render_curves(width, rows, 1_000.0, ((value,) * width,), "line", "ascii")
     used = {stroke.row for stroke in drawn}
     assert "".join(stroke.text for stroke in drawn) == "*" * width
     assert used <= {plot_row_for_fraction(value / 1_000.0, rows) + d for d in (-1, 0, 1)}
@@ -281,7 +283,7 @@ def test_constant_series_is_drawn_on_the_row_of_its_value(
 
 def test_gap_in_the_data_is_a_gap_in_the_curve() -> None:
     values = (5.0,) * 10 + (None,) * 20 + (5.0,) * 10
-    drawn = curve_texts(40, 9, 10.0, (values,), "line", "ascii")
+    drawn = render_curves(40, 9, 10.0, (values,), "line", "ascii")
     assert {stroke.row for stroke in drawn} == {drawn[0].row}
     columns = {stroke.column + place for stroke in drawn for place in range(len(stroke.text))}
     assert not columns & set(range(12, 28))
@@ -291,9 +293,9 @@ def test_gap_in_the_data_is_a_gap_in_the_curve() -> None:
 @given(st.lists(st.floats(0.001, 1e9), min_size=1, max_size=20))
 def test_axes_have_round_ticks_and_cover_every_value(values: list[float]) -> None:
     for axis in (linear_axis(values), logarithmic_axis(values)):
-        assert axis.height(max(values)) <= 1
-        assert axis.height(axis.ticks[0]) == 0
-        assert axis.height(axis.ticks[-1]) == pytest.approx(1)
+        assert axis.height_fraction(max(values)) <= 1
+        assert axis.height_fraction(axis.ticks[0]) == 0
+        assert axis.height_fraction(axis.ticks[-1]) == pytest.approx(1)
         assert list(axis.ticks) == sorted(set(axis.ticks))
     assert linear_axis(values).high >= max(values) * 0.998
 
@@ -306,7 +308,7 @@ def test_faults_are_vertical_lines_in_every_time_plot() -> None:
                 (x, y)
                 for y in range(upper, upper + 12)
                 for x in range(left, left + 36)
-                if ink_at(frame.inks[y][x]).fg in ("dead", "good")
+                if style_by_id(frame.inks[y][x]).fg in ("dead", "good")
             ]
             assert {y for _, y in upright} >= set(range(upper, upper + 3))
 
@@ -335,7 +337,7 @@ def test_the_memory_curve_is_the_sum_of_all_nodes() -> None:
     view = view_at(QUIET)
     (curve,) = gauge_curves(view, QUIET, 60, MEMORY)
     total = sum(node.samples[-1].resident_bytes for node in view.nodes.values())
-    assert curve.latest == pytest.approx(total, rel=0.05)
+    assert curve.latest_value == pytest.approx(total, rel=0.05)
 
 
 def test_a_wide_terminal_lists_the_metrics_on_the_left() -> None:
@@ -350,19 +352,19 @@ def test_a_wide_terminal_lists_the_metrics_on_the_left() -> None:
 
 def test_keys_and_clicks_select_and_deselect_a_plot() -> None:
     view = ClusterView()
-    selection = after_key(Selection(), "plots", view, START)
+    selection = apply_shortcut(Selection(), "plots", view, START)
     assert (selection.screen, selection.plot) == ("plots", None)
     seen: list[PlotName | None] = []
     for _ in range(5):
-        selection = after_key(selection, "right", view, START)
+        selection = apply_shortcut(selection, "right", view, START)
         seen.append(selection.plot)
     assert seen == [*PLOTS, None]
-    selection = after_key(selection, "left", view, START)
+    selection = apply_shortcut(selection, "left", view, START)
     assert selection.plot == PLOTS[-1]
-    assert after_key(selection, "back", view, START).plot is None
-    selection = after_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view)
+    assert apply_shortcut(selection, "back", view, START).plot is None
+    selection = apply_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view)
     assert selection.plot == "traffic"
-    assert after_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view).plot is None
+    assert apply_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view).plot is None
 
 
 def test_every_plot_is_a_click_target() -> None:
@@ -381,7 +383,7 @@ def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -
     def cells(segments: tuple[CurveSegment, ...]) -> set[tuple[int, int, int]]:
         return {(s.column + x, s.row, s.curve) for s in segments for x in range(len(s.text))}
 
-    ours, theirs = cells(rasterize_curves(*arguments)), cells(curve_texts(*arguments))
+    ours, theirs = cells(rasterize_curves(*arguments)), cells(render_curves(*arguments))
     for these, those in ((ours, theirs), (theirs, ours)):
         for x, y, curve in these:
             assert any(c == curve and abs(a - x) <= 1 and abs(b - y) <= 1 for a, b, c in those)

@@ -22,10 +22,10 @@ from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.findings import findings
-from tui.status.health.incidents import found_silent
+from tui.status.health.findings import health_findings
+from tui.status.health.incidents import down_since_first_poll
 from tui.status.health.verdict import FIGURE, brief_verdict, verdict
-from tui.status.state.observed import format_range, ring_availability, shown_ring
+from tui.status.state.observed import format_range, ring_availability, ring_to_display
 from tui.view.format import abbreviate_names
 
 
@@ -79,7 +79,7 @@ def test_the_ring_of_the_first_alarm_is_shown_without_its_idle_owners() -> None:
     report(
         cluster, Finding("too-few-owners", "Quorum fails", rings=("users",), out_of_service=(B,))
     )
-    ring = shown_ring(cluster.view, cluster.at, "")
+    ring = ring_to_display(cluster.view, cluster.at, "")
     assert ring is not None
     assert ring.names == ("users",)
     state = ring_availability(cluster.view, cluster.at, ring.layout)
@@ -131,7 +131,7 @@ def test_a_slow_node_is_neither_down_nor_unpolled() -> None:
     cluster = polled()
     cluster.slow = {C}
     cluster.poll(8)
-    assert "slow" in {finding.subcode for finding in findings(cluster.view, cluster.at)}
+    assert "slow" in {finding.subcode for finding in health_findings(cluster.view, cluster.at)}
     isolate(cluster, D)
     assert ring_availability(cluster.view, cluster.at, cluster.rings["orders"], A).down == {D}
 
@@ -159,7 +159,7 @@ def test_a_node_that_rejects_the_credentials_is_not_called_unresponsive() -> Non
     for name in (A, B, C):
         mark_dead(cluster, name)
     cluster.poll(2)
-    assert "auth" in {finding.subcode for finding in findings(cluster.view, cluster.at)}
+    assert "auth" in {finding.subcode for finding in health_findings(cluster.view, cluster.at)}
 
 
 def test_a_failure_before_the_first_poll_has_no_time() -> None:
@@ -169,7 +169,7 @@ def test_a_failure_before_the_first_poll_has_no_time() -> None:
         for name in (A, B, C):
             mark_dead(cluster, name, *dead)
         cluster.poll(4)
-    assert found_silent(cluster.view, cluster.view.incidents[-1])
+    assert down_since_first_poll(cluster.view, cluster.view.incidents[-1])
 
 
 def test_the_next_step_is_not_displaced_or_replaced_by_a_reference() -> None:

@@ -24,19 +24,19 @@ from tests.tui.observed_cluster import (
 )
 from tui.cli.errors import CommandError
 from tui.cli.text.json_text import to_json
-from tui.cli.text.members import groups_text
+from tui.cli.text.members import format_group_members
 from tui.cli.text.ring import rings_json, rings_text
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
-from tui.dashboard.selection import Selection, after_key
+from tui.cli.text.status_report import build_status
+from tui.dashboard.selection import Selection, apply_shortcut
 from tui.names import ScreenName
-from tui.screens.observed.picture import PARTS, part_health
+from tui.screens.observed.picture import PARTS, health_per_arc
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.observed import ring_availability
 from tui.status.state.placement import Health
 from tui.view.format import abbreviate_names
-from tui.view.pack import pack, unpack_facts
+from tui.view.pack import pack_facts, unpack_facts
 from tui.view.ring_ranges import build_layout
 from tui.view.text_width import text_width
 
@@ -99,7 +99,7 @@ def test_every_screen_can_be_painted_at_any_size(count: int) -> None:
 
 def test_the_shortcut_switches_rings_and_the_worst_ring_is_the_default() -> None:
     cluster = failing()
-    selection = after_key(Selection("ring"), "next_ring", cluster.view, cluster.at)
+    selection = apply_shortcut(Selection("ring"), "next_ring", cluster.view, cluster.at)
     assert "Database users" in text(cluster, "ring", (120, 36))
     shown = text(cluster, "ring", (120, 36), ring=selection.ring, followed_key="123456789")
     assert all(part in shown for part in ("Database orders", "2 of 3 nodes agree", "shop4 (down)"))
@@ -109,12 +109,12 @@ def test_a_tiny_range_without_owners_is_drawn() -> None:
     cluster = failing()
     layout = build_layout(replace(TEMPLATE, quorum=0), {999: [A], 1_000: [D], 2**32 - 1: [B]})
     live = ring_availability(cluster.view, cluster.at, layout).live
-    assert part_health(layout, live, PARTS) == (Health.CRITICAL, *[Health.FULL] * (PARTS - 1))
+    assert health_per_arc(layout, live, PARTS) == (Health.CRITICAL, *[Health.FULL] * (PARTS - 1))
 
 
 def test_status_json_reports_the_same_data() -> None:
     cluster = failing()
-    report = json.loads(to_json(status(cluster.view, cluster.at)))
+    report = json.loads(to_json(build_status(cluster.view, cluster.at)))
     orders, users = report["rings"]
     assert (orders["agree"], orders["differences"][C], orders["shares"][D]) == (False, 0.75, 0.75)
     assert (users["below_quorum"], users["unavailable"]) == (0.5, 0.0)
@@ -132,7 +132,9 @@ def test_ring_and_members_commands() -> None:
     assert [C, "75.0%", "6", "75%", "differs"] in [
         r.split() for r in rings_text(view, now, None, None)
     ]
-    assert [C, "absent*", "absent*", "member"] in [line.split() for line in groups_text(view)]
+    assert [C, "absent*", "absent*", "member"] in [
+        line.split() for line in format_group_members(view)
+    ]
     with pytest.raises(CommandError, match="orders, users"):
         rings_text(view, now, "order", None)
 
@@ -141,7 +143,7 @@ def test_a_skipped_check_is_not_reported_as_health() -> None:
     cluster = healthy()
     cluster.fields["skipped_checks"] = (SkippedCheck("the alarms", "permission denied", (B,)),)
     cluster.poll()
-    report = status(cluster.view, cluster.at)
+    report = build_status(cluster.view, cluster.at)
     assert report.verdict.startswith(
         f"Unverified: could not check the alarms on {B}: permission denied."
     )
@@ -149,7 +151,7 @@ def test_a_skipped_check_is_not_reported_as_health() -> None:
     assert cluster_state(cluster.view, cluster.at) == "UNVERIFIED"
     cluster.down = {D}
     cluster.poll(2)
-    assert "Could not check the alarms" in status(cluster.view, cluster.at).verdict
+    assert "Could not check the alarms" in build_status(cluster.view, cluster.at).verdict
 
 
 @pytest.mark.parametrize(
@@ -163,17 +165,17 @@ def test_real_names_reach_advice_json_and_recordings(name: str) -> None:
     )
     cluster.fields["findings"] = (finding,)
     facts = cluster.poll()
-    report = status(cluster.view, cluster.at)
+    report = build_status(cluster.view, cluster.at)
     assert name in [each.name for each in report.nodes]
     assert report.verdict.startswith(name)
     assert any(step in line for line in status_text(report))
-    assert unpack_facts(pack(facts, [0] * len(facts))).facts == facts
+    assert unpack_facts(pack_facts(facts, [0] * len(facts))).facts == facts
 
 
 @pytest.mark.parametrize("width", [40, 60, 80])
 def test_status_fits_the_width_and_loses_nothing(width: int) -> None:
     cluster = failing()
-    report = status(cluster.view, cluster.at)
+    report = build_status(cluster.view, cluster.at)
     lines = status_text(report, width)
     assert max(map(len, lines)) <= width
     assert " ".join(lines).count("@10.0.0.") == " ".join(status_text(report)).count("@10.0.0.")
@@ -209,7 +211,9 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
     (action,) = (line for line in lines if "Action needed" in line)
     assert step in action or "erlang" not in action
     assert all(":erlang.list_to_pid(" in line for line in lines if "pid(" in line)
-    printed = " ".join(" ".join(status_text(status(cluster.view, cluster.at), size[0])).split())
+    printed = " ".join(
+        " ".join(status_text(build_status(cluster.view, cluster.at), size[0])).split()
+    )
     assert finding.cause in printed
     assert finding.next_step in printed
 
@@ -225,7 +229,7 @@ def test_wide_node_names_are_kept_and_stay_inside_their_panels(size: tuple[int, 
     for screen in ("home", "ring", "matrix", "flow", "recovery", "rooms", "events"):
         wide, plain = (paint_screen(screen, each.scene(), *size) for each in (cluster, narrow))
         assert [row[-1] for row in wide.chars[2:-2]] == [row[-1] for row in plain.chars[2:-2]]
-    lines = status_text(status(cluster.view, cluster.at), 50)
+    lines = status_text(build_status(cluster.view, cluster.at), 50)
     assert max(map(text_width, lines)) <= 50
     assert all(name in "\n".join(lines) for name in names)
 

@@ -19,7 +19,7 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
-from tui.draw.frame import Frame, Jump, ink_at
+from tui.draw.frame import Frame, ScreenLink, style_by_id
 from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -91,7 +91,9 @@ def test_selected_row_is_marked_without_colour():
 def test_click_selects_the_node_and_its_figures_lead_to_their_tabs():
     frame = draw(scene_at(QUIET))
     assert [frame.target_at(10, y) for y in range(2, 7)] == ["n1", "n2", "n3", "n4", "n5"]
-    assert {Jump("matrix", "n1"), Jump("ring", "n1")} <= {hit.target for hit in frame.hits}
+    assert {ScreenLink("matrix", "n1"), ScreenLink("ring", "n1")} <= {
+        hit.target for hit in frame.hits
+    }
 
 
 @pytest.mark.parametrize("size", [NARROW, WIDE])
@@ -124,7 +126,7 @@ def test_node_outside_the_sample_has_no_history():
     sample = WatchSampled(5, tuple(name for name in scene.view.nodes if name != N4), 1, 5)
     frame = draw(replace(scene, view=replace(scene.view, sample=sample)))
     with_history = [
-        y for y, inks in enumerate(frame.inks) if any(ink_at(i).fg == "band" for i in inks)
+        y for y, inks in enumerate(frame.inks) if any(style_by_id(i).fg == "band" for i in inks)
     ]
     assert with_history == [2, 3, 4, 6]
 

@@ -11,8 +11,8 @@ import pytest
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tests.tui.story import DEAD, KILLED, N4, QUIET, SUSPECTED, view_at
-from tui.draw.frame import Jump
-from tui.screens.panels.links import finding_target, status_line_links, text_links
+from tui.draw.frame import ScreenLink
+from tui.screens.panels.links import find_text_links, link_for_finding, status_line_links
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 
 MOMENTS = [QUIET, KILLED + 500_000, SUSPECTED, DEAD, DEAD + 4_000_000, DEAD + 12_000_000]
@@ -41,30 +41,34 @@ def test_each_figure_leads_to_the_screen_of_its_finding() -> None:
         (line.text[start:end].split()[0], jump)
         for start, end, jump in status_line_links(line, TEXT_MAX, view)
     ]
-    assert ("n4", Jump("node", node=N4)) in links
-    assert ("0.42", Jump("recovery", node=N4)) in links
-    assert ("3", Jump("matrix", node=NodeId("n3"))) in links
-    assert ("n3", Jump("node", node=NodeId("n3"))) in links
-    assert ("41", Jump("ring")) in links
+    assert ("n4", ScreenLink("node", node=N4)) in links
+    assert ("0.42", ScreenLink("recovery", node=N4)) in links
+    assert ("3", ScreenLink("matrix", node=NodeId("n3"))) in links
+    assert ("n3", ScreenLink("node", node=NodeId("n3"))) in links
+    assert ("41", ScreenLink("ring")) in links
 
 
 def test_the_link_of_a_finding_overrides_its_code() -> None:
     view = view_at(DEAD)
     nodes = (NodeId("unknown"), N4)
-    assert finding_target(Finding("split", "", nodes=nodes), view) == Jump("matrix", node=N4)
-    assert finding_target(Finding("split", "", link="plots"), view) == Jump("plots")
-    assert finding_target(Finding("split", "", link="later"), view) == Jump("matrix")
-    assert finding_target(Finding("answers-slow", "", nodes=nodes), view) == Jump("node", node=N4)
+    assert link_for_finding(Finding("split", "", nodes=nodes), view) == ScreenLink(
+        "matrix", node=N4
+    )
+    assert link_for_finding(Finding("split", "", link="plots"), view) == ScreenLink("plots")
+    assert link_for_finding(Finding("split", "", link="later"), view) == ScreenLink("matrix")
+    assert link_for_finding(Finding("answers-slow", "", nodes=nodes), view) == ScreenLink(
+        "node", node=N4
+    )
 
 
 def test_no_link_leads_to_an_empty_recovery_screen() -> None:
     finding = Finding("member-away", "", nodes=(N4,))
-    assert finding_target(finding, view_at(DEAD)).screen == "recovery"
-    assert finding_target(finding, view_at(QUIET)).screen == "node"
+    assert link_for_finding(finding, view_at(DEAD)).screen == "recovery"
+    assert link_for_finding(finding, view_at(QUIET)).screen == "node"
 
 
 def test_figures_in_plain_text_lead_to_the_given_screen() -> None:
-    assert text_links("40 rooms on n1", view_at(DEAD), "rooms") == [
-        (0, 2, Jump("rooms", node=NodeId("n1"))),
-        (12, 14, Jump("node", node=NodeId("n1"))),
+    assert find_text_links("40 rooms on n1", view_at(DEAD), "rooms") == [
+        (0, 2, ScreenLink("rooms", node=NodeId("n1"))),
+        (12, 14, ScreenLink("node", node=NodeId("n1"))),
     ]

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import WorkloadCounted
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from tests.tui.status import mastered
 from tests.tui.truth.run import Run, setup_of
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import NO_WRITE_LOST, measure_claims
+from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
 from tui.status.health.cluster_state import cluster_state
@@ -26,7 +26,7 @@ def scene_after(facts):
 
 def test_check_fails_while_no_master_serves_although_all_replicas_are_up():
     scene = scene_after(mastered.majority_death())
-    assert [claim.mark for claim in measure_claims(scene)].count("no") == 1
+    assert [claim.mark for claim in check_guarantees(scene)].count("no") == 1
     assert cluster_state(scene.view, scene.now) == "UNAVAILABLE"
 
 
@@ -45,6 +45,6 @@ def test_cluster_with_a_master_announces_no_ring_change():
 @pytest.mark.slow
 def test_cluster_is_healthy_once_it_has_recovered_under_a_new_master():
     setup = replace(setup_of(0), architecture="majority", nodes=5, duration_us=3 * SECOND)
-    *_, scene = Run(setup, (Episode(1, "partition", 0, 0, "n1", ("n2",)),)).scenes()
+    *_, scene = Run(setup, (TimedFault(1, "partition", 0, 0, "n1", ("n2",)),)).scenes()
     assert len({term.node for term in scene.view.court.terms}) > 1
     assert cluster_state(scene.view, scene.now) == "HEALTHY"

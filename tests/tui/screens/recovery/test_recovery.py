@@ -36,13 +36,13 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import displayed_incident
-from tui.screens.recovery.chart import clauses_that_fit, incident_time_axis, stage_time_limits_us
+from tui.screens.recovery.chart import incident_time_axis, stage_time_limits_us, truncate_at_comma
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.text.incident_summary import summary
 from tui.view.format import duration
 from tui.view.model import ClusterView
@@ -187,10 +187,11 @@ def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
 
 def test_long_note_is_truncated_at_a_comma() -> None:
     assert (
-        clauses_that_fit("late: no answer at 0.57 s, seen by n3", 30) == "late: no answer at 0.57 s"
+        truncate_at_comma("late: no answer at 0.57 s, seen by n3", 30)
+        == "late: no answer at 0.57 s"
     )
-    assert clauses_that_fit("no answer at all", 10) == "no answer…"
-    assert clauses_that_fit("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
+    assert truncate_at_comma("no answer at all", 10) == "no answer…"
+    assert truncate_at_comma("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
 
 
 @pytest.mark.wording
@@ -223,7 +224,7 @@ def test_every_forecast_is_shown(size: tuple[int, int]) -> None:
     for scene in (scene_at(DEAD), scene_at(split_story()[-1].at, split_story)):
         shown, due = text(paint(scene, *size)), upcoming_events(scene)
         assert due
-        assert all(any(variant in shown for variant in each.variants) for each in due)
+        assert all(any(variant in shown for variant in each.descriptions) for each in due)
 
 
 @pytest.mark.slow
@@ -232,10 +233,10 @@ def test_a_split_never_counts_as_agreement() -> None:
     splits = 0
     for at in range(KILLED, split_story()[-1].at, 500 * MS):
         scene = scene_at(at, split_story)
-        assert all(len(claim.brief) <= 34 for claim in measure_claims(scene))
-        if agreement(scene.view, scene.now).network_groups:
+        assert all(len(claim.brief) <= 34 for claim in check_guarantees(scene))
+        if member_agreement(scene.view, scene.now).network_groups:
             splits += 1
-            assert [c.mark for c in measure_claims(scene) if "membership" in c.text] == ["no"]
+            assert [c.mark for c in check_guarantees(scene) if "membership" in c.text] == ["no"]
     assert splits
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.messages import PutRequest
-from cluster.sim.faults import Episode
+from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import ManualFault, Setup
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -19,10 +19,10 @@ from tests.tui.truth.run import Run
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import node_boxes
-from tui.screens.panels.ring_state import followed_key_location, ring_state
-from tui.screens.recovery.side_rings import sides_with_rings
+from tui.screens.panels.ring_state import highlighted_key_location, ring_state
+from tui.screens.recovery.side_rings import netsplit_sides_with_rings
 from tui.screens.registry import paint_screen
-from tui.status.state.placement import Health, side_health
+from tui.status.state.placement import Health, ring_health_on_side
 from tui.status.state.sides import network_sides, one_way_cuts
 
 
@@ -30,8 +30,10 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
     """Check the screens during a network partition in which n3, n4 and n5 have removed n1 and
     n2 from their ring.
     """
-    minority, majority = sides_with_rings(scene)
-    healths = [side_health(scene.view, ring, side.nodes) for side, ring in (minority, majority)]
+    minority, majority = netsplit_sides_with_rings(scene)
+    healths = [
+        ring_health_on_side(scene.view, ring, side.nodes) for side, ring in (minority, majority)
+    ]
     assert [{*health.partitions} for health in healths] == [
         {Health.DEGRADED, Health.CRITICAL},
         {Health.FULL},
@@ -44,9 +46,9 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
         k for k in map(str, range(99)) if partition_of(k.encode(), 64) in owned[NodeId("n1")]
     )
     following = replace(scene, followed_key=key)
-    location = followed_key_location(following)
+    location = highlighted_key_location(following)
     boxes = node_boxes(
-        following, ring_state(following), {n: n for n in owned}, location, numbered=False
+        following, ring_state(following), {n: n for n in owned}, location, number_replicas=False
     )
     assert boxes[NodeId("n1")].tags[0].symbol == KEY_MARK
 
@@ -54,7 +56,7 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
 @pytest.mark.slow
 def test_sides_and_their_merge_match_the_simulation() -> None:
     setup = Setup(1, 5, duration_us=13 * SECOND, rooms=2, answers_per_s=0)
-    run = Run(setup, (Episode(1, "partition", 0, 0, "n1", ("n2",)),))
+    run = Run(setup, (TimedFault(1, "partition", 0, 0, "n1", ("n2",)),))
     scenes = run.scenes()
     next(scene for scene in scenes if run.elapsed_s > 11.5)
     for name in ("n1", "n3"):
@@ -76,7 +78,7 @@ def test_sides_and_their_merge_match_the_simulation() -> None:
 
 @pytest.mark.wording
 def test_one_way_cut_is_drawn_with_its_direction() -> None:
-    episode = Episode(1, "cut", 0, 0, "n2", ("n1",))
+    episode = TimedFault(1, "cut", 0, 0, "n2", ("n1",))
     run = Run(Setup(1, 3, duration_us=SECOND, rooms=0, answers_per_s=0), (episode,))
     scenes = run.scenes()
     scene = next(scenes)
@@ -84,5 +86,5 @@ def test_one_way_cut_is_drawn_with_its_direction() -> None:
     lines = paint_screen("home", scene, 120, 36).lines()
     assert "n2 cannot send to n1" in lines[1]
     assert any("✕" in line[:58] for line in lines[3:28])
-    run.simulation.act(ManualFault("cut", "n1,n2"))
+    run.simulation.apply_action(ManualFault("cut", "n1,n2"))
     assert not one_way_cuts(next(scenes).view)

@@ -19,15 +19,15 @@ from tests.tui.observed_cluster import NAMES, ObservedCluster, even_layout
 from tests.tui.screens.ring_scenes import cluster_of
 from tests.tui.story import QUIET, SECOND, story
 from tui.draw.cluster_drawing import draw_cluster
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
-from tui.draw.ring_band import _segment_dots, draw_ring
+from tui.draw.ring_band import _dot_masks_with_gaps, draw_ring
 from tui.fold.nodes import apply_ring_change
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
-from tui.screens.panels.ring_state import owner_marks
+from tui.screens.panels.ring_state import node_initials
 from tui.screens.registry import paint_screen
-from tui.status.state.placement import recent_move
+from tui.status.state.placement import recent_ring_change
 from tui.view.model import NodeView
 
 FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
@@ -51,7 +51,7 @@ def marks(frame: Frame) -> list[tuple[str, str]]:
             if not band[0] < match.start() < band[-1]:
                 x = (match.start() + match.end() - frame.width) / 2
                 turn = atan2(x, frame.height - 2 * y - 1) % tau
-                found.append((turn, match[0], ink_at(frame.inks[y][match.start()]).fg))
+                found.append((turn, match[0], style_by_id(frame.inks[y][match.start()]).fg))
     return [(text, role) for _, text, role in sorted(found)]
 
 
@@ -61,7 +61,7 @@ def band_roles(frame: Frame) -> Counter[str]:
         for row in zip(frame.chars[:-1], frame.inks, strict=False)
         for cell in zip(*row, strict=True)
     )
-    return Counter(ink_at(ink).fg for char, ink in cells if "⠀" < char <= "⣿")
+    return Counter(style_by_id(ink).fg for char, ink in cells if "⠀" < char <= "⣿")
 
 
 def switch(node: NodeView, count: int, at: int) -> NodeView:
@@ -120,13 +120,13 @@ def test_node_that_only_catches_up_highlights_nothing() -> None:
     first = scene.view.nodes[NodeId("n1")]
     slow = switch(replace(first, ring=table(("n1",)), ring_changed_at=0), 6, later)
     view = replace(scene.view, nodes={**scene.view.nodes, first.name: slow})
-    assert recent_move(view, SIX, QUIET) is not None
-    assert recent_move(view, SIX, later) is None
+    assert recent_ring_change(view, SIX, QUIET) is not None
+    assert recent_ring_change(view, SIX, later) is None
 
 
 @pytest.mark.parametrize("size", [(80, 24), (90, 26)])
 def test_small_ring_tab_keeps_the_segments_and_every_replica(size: tuple[int, int]) -> None:
-    with patch("tui.draw.ring_band._segment_dots", wraps=_segment_dots) as gaps:
+    with patch("tui.draw.ring_band._dot_masks_with_gaps", wraps=_dot_masks_with_gaps) as gaps:
         draw_cluster.cache_clear()
         draw_ring.cache_clear()
         lines = paint_screen("ring", replace(cluster_of(5), partition=0), *size).lines()
@@ -156,7 +156,7 @@ def test_ring_changes_in_quick_succession_count_as_one() -> None:
     ],
 )
 def test_owner_marks(members: str, expected: str) -> None:
-    assert [*owner_marks(tuple(map(NodeId, members.split()))).values()] == expected.split()
+    assert [*node_initials(tuple(map(NodeId, members.split()))).values()] == expected.split()
 
 
 def test_external_ring_with_few_ranges_names_their_owners() -> None:

@@ -27,7 +27,7 @@ from tests.tui.story import (
     split_story,
 )
 from tui.draw.cluster_drawing import ClusterDiagram, RingMarker, draw_cluster
-from tui.draw.frame import Frame, ink_at
+from tui.draw.frame import Frame, style_by_id
 from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps
 from tui.draw.panel import Box
@@ -78,7 +78,7 @@ def band_dots(frame: Frame) -> Counter[str]:
     for chars, inks in zip(frame.chars[:-1], frame.inks, strict=False):
         for char, ink in zip(chars, inks, strict=True):
             if "⠀" < char <= "⣿":
-                dots[ink_at(ink).fg] += (ord(char) - 0x2800).bit_count()
+                dots[style_by_id(ink).fg] += (ord(char) - 0x2800).bit_count()
     return dots
 
 
@@ -123,7 +123,7 @@ def test_selection_does_not_hide_degraded_partitions(selected: str) -> None:
 def test_dead_node_is_hollow_and_suspect_node_is_amber() -> None:
     def fills(frame: Frame, name: str) -> set[str]:
         hit = next(hit for hit in frame.hits if hit.target == name)
-        return {ink_at(ink).bg for ink in frame.inks[hit.y + 1][hit.x : hit.x + hit.width]}
+        return {style_by_id(ink).bg for ink in frame.inks[hit.y + 1][hit.x : hit.x + hit.width]}
 
     assert fills(panel(moment("quiet")), "n4") == {"node.bg"}
     assert fills(panel(moment("suspected")), "n4") == {"warn"}

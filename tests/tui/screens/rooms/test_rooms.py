@@ -30,16 +30,16 @@ from tests.tui.rooms_story import (
     twins,
     view_at,
 )
-from tui.dashboard.selection import Selection, after_click, after_key
-from tui.draw.frame import ROOM, Frame, ink_at
+from tui.dashboard.selection import Selection, apply_click, apply_shortcut
+from tui.draw.frame import ROOM, Frame, style_by_id
 from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.keys import resolve_action
 from tui.scene import Scene
-from tui.screens.rooms.screen import choose_room_detail, paint
+from tui.screens.rooms.screen import choose_detail_level, paint
 from tui.screens.sheets.help import paint_help
 from tui.status.details.room_lanes import LINGER_US, room_cells_by_node
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.view.format import duration
 from tui.view.model import ClusterView
 
@@ -145,14 +145,14 @@ def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
     from tui.status.details.room_lanes import RoomCell
 
     cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
-    grain = choose_room_detail({N4: cells}, 70, rows)
+    grain = choose_detail_level({N4: cells}, 70, rows)
     assert -(-most // grain.rooms_per_mark) <= 70 // grain.cell * rows
 
 
 @pytest.mark.slow
 def test_a_dead_nodes_lane_empties_into_the_others() -> None:
     def left(at: int) -> int:
-        judged = agreement(view_at(at, fallen), at)
+        judged = member_agreement(view_at(at, fallen), at)
         return sum(
             c.mark == "orphan" for c in room_cells_by_node(view_at(at, fallen), at, judged)[N4]
         )
@@ -172,7 +172,7 @@ def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
         (EMPTYING, ("left", "arrived")),
         (flight.ended + LINGER_US, ("", "serving")),
     ):
-        drawn = room_cells_by_node(gone, at, agreement(gone, at))
+        drawn = room_cells_by_node(gone, at, member_agreement(gone, at))
         there = {n: [c.mark for c in cells if c.room == "room-6"] for n, cells in drawn.items()}
         assert there[N4] == [m for m in marks[:1] if m]
         assert there[flight.to] == [marks[1]]
@@ -232,7 +232,7 @@ def test_a_wide_terminal_lists_every_room_and_marks_duplicates() -> None:
 
 def test_no_node_has_its_own_colour() -> None:
     frame = paint(scene("emptying"), 200, 55)
-    assert not any(ink_at(i).fg.startswith("owner") for row in frame.inks[2:-2] for i in row)
+    assert not any(style_by_id(i).fg.startswith("owner") for row in frame.inks[2:-2] for i in row)
 
 
 # --- selection ----------------------------------------------------------------------------------
@@ -240,17 +240,19 @@ def test_no_node_has_its_own_colour() -> None:
 
 def test_right_and_left_cycle_through_the_rooms_of_all_lanes() -> None:
     view = view_at(CALM, fallen)
-    selection = after_key(Selection(screen="rooms", selected=NodeId("n2")), "right", view, CALM)
+    selection = apply_shortcut(
+        Selection(screen="rooms", selected=NodeId("n2")), "right", view, CALM
+    )
     first = selection.room
     assert view.rooms.by_name[first].instances[0].node == "n2"
     seen = [first]
     for _ in range(39):
-        selection = after_key(selection, "right", view, CALM)
+        selection = apply_shortcut(selection, "right", view, CALM)
         seen.append(selection.room)
     assert len(set(seen)) == 40
-    assert after_key(selection, "right", view, CALM).room == first
-    assert after_key(selection, "left", view, CALM).room == seen[-2]
-    assert after_key(Selection(), "right", ClusterView(), CALM).room == ""
+    assert apply_shortcut(selection, "right", view, CALM).room == first
+    assert apply_shortcut(selection, "left", view, CALM).room == seen[-2]
+    assert apply_shortcut(Selection(), "right", ClusterView(), CALM).room == ""
 
 
 def test_on_other_screens_right_and_left_choose_a_node() -> None:
@@ -267,9 +269,9 @@ def test_click_toggles_the_selection_of_a_room() -> None:
     target = frame.target_at(lines[y].index("room-12"), y)
     assert isinstance(target, str)
     assert target == ROOM + "room-12"
-    selection = after_click(Selection(screen="rooms"), target, view)
+    selection = apply_click(Selection(screen="rooms"), target, view)
     assert selection.room == "room-12"
-    assert after_click(selection, target, view).room == ""
+    assert apply_click(selection, target, view).room == ""
     assert frame.target_at(3, y) in view.nodes
 
 
@@ -278,14 +280,14 @@ def test_escape_clears_the_room_then_the_node_then_leaves_the_screen() -> None:
     selection = Selection(screen="rooms", selected=N4, room="room-7")
     steps: list[tuple[str, str | None, str]] = []
     for _ in range(3):
-        selection = after_key(selection, "back", view, CALM)
+        selection = apply_shortcut(selection, "back", view, CALM)
         steps.append((selection.screen, selection.selected, selection.room))
     assert steps == [("rooms", N4, ""), ("rooms", None, ""), ("home", None, "")]
 
 
 def test_the_chosen_room_stands_out_without_colour() -> None:
     frame = paint(scene("calm", colour=False), 80, 24)
-    grounds = {ink_at(i).bg for row in frame.inks for i in row}
+    grounds = {style_by_id(i).bg for row in frame.inks for i in row}
     assert "selection" in grounds
 
 

@@ -9,7 +9,7 @@ from tui.engines.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.claims import check_guarantees
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
 
@@ -63,5 +63,5 @@ def agreed(scene: Scene) -> tuple[str, str]:
     """Return the status symbol and the value that the dashboard shows for its check that all live
     nodes agree.
     """
-    claim = measure_claims(scene)[0]
+    claim = check_guarantees(scene)[0]
     return claim.mark, claim.figure

@@ -11,7 +11,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tests.tui.sources.diagnosis import reasons
 from tui.compat.sources import poll_forever, poll_once
-from tui.dashboard.options import DashboardOptions, startup_progress
+from tui.dashboard.options import DashboardOptions, startup_progress_text
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.registry import ENGINES, Engine
@@ -72,13 +72,13 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def test_dead_seed_is_reported_and_fallback_addresses_are_tried() -> None:
     named = ExternalClusterSource("scripted://dead")
-    assert await named.look() == []
+    assert await named.poll_once() == []
     options = DashboardOptions(
         waiting_message="waiting for scripted://dead…", connection_error=lambda: named.error
     )
-    assert startup_progress(options, ClusterView()).startswith(named.error)
+    assert startup_progress_text(options, ClusterView()).startswith(named.error)
     source = ExternalClusterSource("scripted://dead", fallback_addresses=("dead", "alive"))
-    assert fold(ClusterView(), await source.look()).nodes.keys() == {A, B, C}
+    assert fold(ClusterView(), await source.poll_once()).nodes.keys() == {A, B, C}
 
 
 def test_fallback_addresses_are_inserted_before_the_query_string() -> None:

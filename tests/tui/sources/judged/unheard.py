@@ -8,7 +8,7 @@ from cluster.facts import ProcessObserved
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
@@ -87,11 +87,11 @@ class Watch:
     @property
     def fine(self) -> bool:
         """Whether the `status` command would report the cluster as healthy."""
-        return status(self.view, self.at).fine
+        return build_status(self.view, self.at).fine
 
     def word(self, name: NodeId) -> str:
         """Return a member's state as `status` reports it."""
-        return next(n.state for n in status(self.view, self.at).nodes if n.name == name)
+        return next(n.state for n in build_status(self.view, self.at).nodes if n.name == name)
 
 
 def lone_node() -> Watch:

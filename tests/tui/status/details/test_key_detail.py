@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, CopyShown, RoomCopyShown, SiblingShown
+from cluster.values.versions import Context, ReplicaJson, RoomRecordJson, SiblingJson
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
@@ -23,7 +23,7 @@ from tui.status.details.key_detail import (
     KEY_TARGET,
     compare_with_replicas,
     format_context,
-    locate_key,
+    key_hash_partition_owners,
     query_unavailable_reason,
     replica_summary,
     value_text,
@@ -37,17 +37,17 @@ KEY = "room:7/a1"
 SIZES = [(120, 36), (80, 24)]
 
 
-def value(node: str, counter: int, text: str, at: int = QUIET) -> SiblingShown:
-    return SiblingShown(f"{node}.1f.1", counter, node, at, "value", "text/plain", len(text),
+def value(node: str, counter: int, text: str, at: int = QUIET) -> SiblingJson:
+    return SiblingJson(f"{node}.1f.1", counter, node, at, "value", "text/plain", len(text),
                         b64encode(text.encode()).decode())  # fmt: skip
 
 
-def copy(node: NodeId, context: Context, *siblings: SiblingShown, at: int = DEAD) -> KeyCopy:
-    return KeyCopy(node, at, CopyShown(node, True, context, siblings))
+def copy(node: NodeId, context: Context, *siblings: SiblingJson, at: int = DEAD) -> KeyCopy:
+    return KeyCopy(node, at, ReplicaJson(node, True, context, siblings))
 
 
 def owners() -> tuple[NodeId, ...]:
-    return locate_key(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
+    return key_hash_partition_owners(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
 
 
 RED, BLUE = value("n1", 1, "red", QUIET - SECOND), value("n1", 2, "blue")
@@ -166,7 +166,7 @@ def test_vectors_and_values_are_short() -> None:
     assert value_text(replace(BLUE, value="/wA=", size=2)) == "2 bytes"
     assert value_text(replace(BLUE, kind="deleted")) == "deleted"
     assert value_text(replace(BLUE, kind="counter", value="7")) == "counter 7"
-    room = RoomCopyShown("quiz", 4, "n3", 120, failed=False)
+    room = RoomRecordJson("quiz", 4, "n3", 120, failed=False)
     assert value_text(replace(BLUE, kind="room", room=room)) == "quiz, token 4 of n3, 120 B"
 
 
@@ -181,15 +181,17 @@ def test_room_key_is_labelled_with_its_room() -> None:
 
 @pytest.mark.wording
 def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
-    why = query_unavailable_reason(live=True, following=False, simulated=False)
+    why = query_unavailable_reason(is_connected=True, shows_present=False, simulated=False)
     shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
     assert "only live" in shown
     assert all(name in shown for name in owners())
-    assert "simulated" in query_unavailable_reason(live=True, following=True, simulated=True)
-    assert "No node is reachable" in query_unavailable_reason(
-        live=False, following=True, simulated=False
+    assert "simulated" in query_unavailable_reason(
+        is_connected=True, shows_present=True, simulated=True
     )
-    assert not query_unavailable_reason(live=True, following=True, simulated=False)
+    assert "No node is reachable" in query_unavailable_reason(
+        is_connected=False, shows_present=True, simulated=False
+    )
+    assert not query_unavailable_reason(is_connected=True, shows_present=True, simulated=False)
 
 
 @pytest.mark.wording

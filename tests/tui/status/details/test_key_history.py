@@ -18,7 +18,7 @@ from cluster.facts import (
     SiblingsKept,
 )
 from cluster.values.members import NodeId
-from cluster.values.versions import CopyShown, SiblingShown
+from cluster.values.versions import ReplicaJson, SiblingJson
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, MS, SECOND, Teller, opening, scene_at
 from tui.fold.fold import fold
@@ -29,7 +29,7 @@ from tui.status.details.key_detail import (
     KEY_EVENTS_MAX,
     count_replaced_values,
     key_history,
-    key_in_facts,
+    truncate_key,
 )
 from tui.view.key_inspection import Inspection, KeyCopy
 from tui.view.model import ClusterView
@@ -61,9 +61,9 @@ def trace(doing: list[tuple[int, NodeId, Payload]] = DOING) -> Trace:
     return known
 
 
-def value(node: str, counter: int, text: str, at: int) -> SiblingShown:
+def value(node: str, counter: int, text: str, at: int) -> SiblingJson:
     raw = b64encode(text.encode()).decode()
-    return SiblingShown(f"{node}.1f.1", counter, node, at, "value", "text/plain", len(text), raw)
+    return SiblingJson(f"{node}.1f.1", counter, node, at, "value", "text/plain", len(text), raw)
 
 
 RED, GREEN = value("n1", 3, "red", WRITTEN + MS), value("n5", 1, "green", WRITTEN + 50 * MS)
@@ -72,8 +72,8 @@ RED, GREEN = value("n1", 3, "red", WRITTEN + MS), value("n5", 1, "green", WRITTE
 def copies() -> tuple[KeyCopy, ...]:
     both = {"n1.1f.1": 3, "n5.1f.1": 1}
     return (
-        KeyCopy(N5, DEAD, CopyShown("n5", True, both, (RED, GREEN))),
-        KeyCopy(N1, DEAD, CopyShown("n1", True, {"n1.1f.1": 3}, (RED,))),
+        KeyCopy(N5, DEAD, ReplicaJson("n5", True, both, (RED, GREEN))),
+        KeyCopy(N1, DEAD, ReplicaJson("n1", True, {"n1.1f.1": 3}, (RED,))),
         KeyCopy(N4, 0, error="its window does not answer"),
     )
 
@@ -129,7 +129,7 @@ def test_replaced_values_are_counted() -> None:
 
 @pytest.mark.wording
 def test_replaced_value_names_the_replica_that_replaced_it() -> None:
-    newer = KeyCopy(N4, DEAD, CopyShown("n4", True, {"n1.1f.1": 4}, ()))
+    newer = KeyCopy(N4, DEAD, ReplicaJson("n4", True, {"n1.1f.1": 4}, ()))
     (red, _) = key_history((*copies(), newer), Trace(), KEY, DEAD)
     assert red.text == '"red" stored on n5 n1, replaced on n4'
 
@@ -168,8 +168,8 @@ def test_long_history_drops_its_oldest_events_with_a_note() -> None:
 
 def test_long_key_is_matched_by_its_shortened_form() -> None:
     long = "k" * (KEY_CHARS_MAX + 9)
-    doing: list[tuple[int, NodeId, Payload]] = [(WRITTEN, N1, SiblingsKept(key_in_facts(long), 2))]
-    assert len(key_in_facts(long)) == KEY_CHARS_MAX
+    doing: list[tuple[int, NodeId, Payload]] = [(WRITTEN, N1, SiblingsKept(truncate_key(long), 2))]
+    assert len(truncate_key(long)) == KEY_CHARS_MAX
     assert len(key_history((), trace(doing), long, DEAD)) == 1
 
 

@@ -38,12 +38,12 @@ from tests.tui.story import (
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.node.screen import node_lines, paint
+from tui.screens.node.screen import node_events, paint
 from tui.status.details.node_detail import (
     format_ranges,
     link_traffic,
-    node_sentence,
-    owned_partitions,
+    partitions_by_replica_rank,
+    summarize_node,
 )
 from tui.view.model import ClusterView, EventLine
 
@@ -92,20 +92,20 @@ def test_screen_without_reports_shows_a_message() -> None:
 
 
 def test_summary_describes_the_node_and_not_the_cluster() -> None:
-    keeping = node_sentence(view_at(DEAD), N5, DEAD)
+    keeping = summarize_node(view_at(DEAD), N5, DEAD)
     assert (keeping.tone, figures(keeping.text)[:3]) == ("warn", ["n5", "30", "n4"])
-    dead = node_sentence(view_at(DEAD), N4, DEAD)
+    dead = summarize_node(view_at(DEAD), N4, DEAD)
     assert (dead.tone, figures(dead.text)[-4:]) == ("bad", ["60", "n1", "n3", "n5"])
-    assert node_sentence(view_at(QUIET), N5, QUIET).tone == "good"
+    assert summarize_node(view_at(QUIET), N5, QUIET).tone == "good"
 
 
 @pytest.mark.wording
 def test_wording_of_the_sentence() -> None:
-    assert node_sentence(view_at(DEAD), N5, DEAD).text.startswith("n5 stores 30 hints for n4")
-    dead = node_sentence(view_at(DEAD), N4, DEAD).text
+    assert summarize_node(view_at(DEAD), N5, DEAD).text.startswith("n5 stores 30 hints for n4")
+    dead = summarize_node(view_at(DEAD), N4, DEAD).text
     assert "is dead according to 4 of 4 peers" in dead
     assert "60 hints waiting on n1 n3 n5" in dead
-    quiet = node_sentence(view_at(QUIET), N5, QUIET).text
+    quiet = summarize_node(view_at(QUIET), N5, QUIET).text
     assert quiet.startswith("n5 is alive according to 4 of 4 reporting peers")
 
 
@@ -117,7 +117,7 @@ def test_unusually_high_load_is_reported() -> None:
         teller.beat(START + 20 * SECOND, START + 23 * SECOND)
 
     view = fold(ClusterView(), lively(rush))
-    assert "its usual load" in node_sentence(view, N5, view.at).text
+    assert "its usual load" in summarize_node(view, N5, view.at).text
 
 
 def test_peers_show_both_sides_of_a_belief() -> None:
@@ -142,7 +142,7 @@ def test_messages_that_do_not_arrive_are_counted_by_peer() -> None:
 
 def test_node_partitions_match_the_ring() -> None:
     view = view_at(QUIET)
-    held = owned_partitions(view, N5, view.at)
+    held = partitions_by_replica_rank(view, N5, view.at)
     ring = view.nodes[N5].ring
     assert ring is not None
     index = ring.members.index(N5)
@@ -161,7 +161,7 @@ def test_ranges_name_each_number_once(numbers: set[int]) -> None:
 
 
 def test_node_log_has_events_from_and_about_the_node() -> None:
-    lines = node_lines(of(DEAD, N4), N4)
+    lines = node_events(of(DEAD, N4), N4)
     assert {line.node for line in lines} >= {N4, NodeId("n2"), NodeId("lab")}
     assert all(N4 in (line.subject, line.evicted) for line in lines if line.node != N4)
 
@@ -203,7 +203,7 @@ def test_a_peer_can_be_clicked() -> None:
 
 def test_node_log_does_not_end_in_the_future() -> None:
     at = KILLED + 3 * SECOND
-    assert node_lines(of(at, N4), N4)[-1].at <= at
+    assert node_events(of(at, N4), N4)[-1].at <= at
 
 
 @pytest.mark.wording
@@ -227,24 +227,24 @@ def test_removed_node_owns_nothing_and_its_log_includes_the_removal() -> None:
         at = KILLED + after
         shown = "\n".join(paint(scene_at(at, removed_story, selected=N4), 120, 36).lines())
         assert owns in shown, shown
-    lines = node_lines(scene_at(at, removed_story), N4)
+    lines = node_events(scene_at(at, removed_story), N4)
     assert sum(line.kind == "removed" for line in lines) == 4
-    others = node_lines(scene_at(at, removed_story), N5)
+    others = node_events(scene_at(at, removed_story), N5)
     assert all(line.node == N5 for line in others if line.subject == N4)
 
 
 @pytest.mark.wording
 def test_simulated_node_omits_host_metrics() -> None:
-    from cluster.sim.interactive.commands import Play, Setup
+    from cluster.sim.interactive.commands import AdvanceTime, Setup
     from cluster.sim.interactive.session import WatchSession
     from cluster.sim.simulator import START as BEGAN
 
     theatre = WatchSession(Setup(5, 3))
     view = ClusterView()
-    answer = theatre.handle_command(Play(BEGAN + 6 * SECOND, 10 * SECOND))
+    answer = theatre.handle_command(AdvanceTime(BEGAN + 6 * SECOND, 10 * SECOND))
     while answer.behind:
         view = fold(view, answer.facts)
-        answer = theatre.handle_command(Play(BEGAN + 6 * SECOND, 10 * SECOND))
+        answer = theatre.handle_command(AdvanceTime(BEGAN + 6 * SECOND, 10 * SECOND))
     view = fold(view, answer.facts)
     drawn = text(paint(Scene(view=view, now=answer.now, selected=NodeId("n2")), 120, 36))
     assert "messages/s" in drawn, "what it does is told"
@@ -257,7 +257,7 @@ def test_event_text_does_not_decide_which_node_an_event_is_about() -> None:
     mention = EventLine(QUIET, NodeId("n1"), "n5 appears only in the text", "plain")
     about = EventLine(QUIET, NodeId("n1"), "any wording", "plain", subject=N5)
     view = replace(view_at(QUIET), events=(mention, about))
-    assert node_lines(Scene(view, QUIET), N5) == [about]
+    assert node_events(Scene(view, QUIET), N5) == [about]
 
 
 @pytest.mark.parametrize(("width", "height"), [*SIZES, (200, 55)])

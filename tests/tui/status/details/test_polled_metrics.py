@@ -11,7 +11,7 @@ from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
 from tui.status.details.metrics import throughput_curves
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.view.model import ClusterView
 from tui.view.series import fill_gaps, node_series, operations_per_second, recent_samples
 
@@ -57,5 +57,7 @@ def test_longer_gap_is_not_filled() -> None:
 def test_large_cluster_does_not_ask_for_more_addresses() -> None:
     notice = Finding(OUT_OF_REACH, "too large", "", alarm=False, subcode="large-cluster")
     view = poll_in_turns(1, (notice,))
-    silent = [finding for finding in findings(view, view.at) if finding.code == "node-silent"]
+    silent = [
+        finding for finding in health_findings(view, view.at) if finding.code == "node-silent"
+    ]
     assert [finding.subcode for finding in silent] == ["large-cluster"]

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
-from tui.status.details.key_detail import locate_key
-from tui.status.details.stale_reads import annotate_operation
+from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.stale_reads import annotate_stale_read
 from tui.view.key_operation import KeyOperation, describe_operation
 
 N1 = NodeId("n1")
@@ -23,13 +23,13 @@ def run(*steps):
     list, so 0 to 2 are its owners and 3 and 4 are fallback nodes.
     """
     view, history = view_at(QUIET), []
-    owners = locate_key("cat", view.nodes[N1].ring)[2]
+    owners = key_hash_partition_owners("cat", view.nodes[N1].ring)[2]
     nodes = [*owners, *(name for name in view.nodes if name not in owners)]
     for kind, values, outcome, quorum in steps:
         operation = KeyOperation(kind, "cat", node=N1, outcome=outcome)
         operation = replace(operation, replicas=tuple(nodes[index] for index in quorum))
         fields = {"value": values} if kind == "put" else {"values": tuple(values.split())}
-        history.append(annotate_operation(replace(operation, **fields), history, view))
+        history.append(annotate_stale_read(replace(operation, **fields), history, view))
     return history[-1]
 
 
@@ -80,7 +80,7 @@ def test_other_reads_are_not_stale(steps) -> None:
 def test_concurrent_writes_do_not_make_a_read_stale() -> None:
     old, new, read = run(OLD), run(NEW), run(("get", "old", "ok", (2,)))
     view = view_at(QUIET)
-    assert annotate_operation(read, [old, new], view).missed
-    assert not annotate_operation(replace(read, overlapped=1), [old, new], view).missed
-    assert not annotate_operation(read, [old, replace(new, overlapped=1)], view).missed
-    assert not annotate_operation(replace(read, open_writes=("old",)), [old, new], view).missed
+    assert annotate_stale_read(read, [old, new], view).missed
+    assert not annotate_stale_read(replace(read, overlapped=1), [old, new], view).missed
+    assert not annotate_stale_read(read, [old, replace(new, overlapped=1)], view).missed
+    assert not annotate_stale_read(replace(read, open_writes=("old",)), [old, new], view).missed

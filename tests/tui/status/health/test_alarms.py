@@ -11,10 +11,10 @@ from cluster.values.findings import AlarmCode, Finding, NoticeCode
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
 from tui.engines.poll import Poll
-from tui.sources.sanitize import sanitized
+from tui.sources.sanitize import sanitize_poll
 from tui.status.health.alarms import NOTICES, WORDS, alarms
 from tui.status.health.verdict import verdict
-from tui.status.text.finding_text import describe
+from tui.status.text.finding_text import describe_finding
 
 
 def test_every_code_has_a_description() -> None:
@@ -35,13 +35,13 @@ def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     apart = {name: replace(view.nodes[name], refused_at=QUIET, refusal="full") for name in names}
     (alarm,) = alarms(replace(view, nodes=apart), QUIET)
     assert alarm.code == "writes-refused"
-    assert all(name in describe(alarm) for name in names)
+    assert all(name in describe_finding(alarm) for name in names)
     why = "; ".join(f"start r{number}.example.org with its data" for number in range(100))
-    poll = sanitized(
+    poll = sanitize_poll(
         Poll(0, 0, {}, findings=(Finding("queries-refused", "Every query is refused", why),))
     )
     (alarm, *_) = alarms(replace(view, troubles=poll.findings), QUIET)
-    assert describe(alarm) == f"Every query is refused: {why}"
+    assert describe_finding(alarm) == f"Every query is refused: {why}"
 
 
 def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:

@@ -15,12 +15,12 @@ from tests.tui.status.scenarios import N1, N2, N3, SCENARIOS, changed
 from tests.tui.story import DEAD, N4, QUIET, SECOND, view_at
 from tui.cli.text.json_text import to_json
 from tui.cli.text.status import StatusWatch, status_text
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.status.health.alarms import alarms
-from tui.status.health.findings import assess_health, findings
+from tui.status.health.findings import assess_health, health_findings
 from tui.status.health.statements import long_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
-from tui.status.text.finding_text import describe, describe_within_width, headline
+from tui.status.text.finding_text import describe_finding, fitted_text_and_is_complete, headline
 from tui.view.format import Tone
 
 EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
@@ -312,7 +312,7 @@ def test_scenario_has_the_expected_findings(name: str) -> None:
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_every_output_derives_from_the_findings(name: str) -> None:
     view, now = SCENARIOS[name]()
-    listed, line, report = findings(view, now), verdict(view, now), status(view, now)
+    listed, line, report = health_findings(view, now), verdict(view, now), build_status(view, now)
     assert [each.word for each in (*report.reasons, *report.notices)] == [
         each.code for each in listed
     ]
@@ -321,7 +321,10 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     for spans in (line.spans, line.short_spans):
         first = spans[0].finding
         assert first == assess_health(view, now).line[0] or first.code == "still-gone"
-    for text, spans, gap in ((line.whole, line.spans, " "), (line.short, line.short_spans, " · ")):
+    for text, spans, gap in (
+        (line.full_text, line.spans, " "),
+        (line.short, line.short_spans, " · "),
+    ):
         assert gap.join(text[start:end] for start, end, _ in spans) == text
         assert all(each in listed or each.code == "still-gone" for _, _, each in spans)
     assert len(line.text) <= TEXT_MAX
@@ -361,11 +364,11 @@ def test_json_has_the_fields_of_a_finding() -> None:
         clients_served=True,
     )
     document = msgspec.json.decode(
-        to_json(status(replace(view_at(QUIET), troubles=(reported,)), QUIET))
+        to_json(build_status(replace(view_at(QUIET), troubles=(reported,)), QUIET))
     )
     assert document["reasons"] == [
         {
-            "word": "copies-missing", "text": describe(reported), "nodes": ["n1"], "severity": "warning",
+            "word": "copies-missing", "text": describe_finding(reported), "nodes": ["n1"], "severity": "warning",
             "subcode": "s", "impact": "I", "cause": "C", "next_step": "N", "outlook": "O",
             "must_start": ["n2"], "since": 7,
         }
@@ -375,12 +378,12 @@ def test_json_has_the_fields_of_a_finding() -> None:
 
 def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
     watch = StatusWatch()
-    first, later = (status(view_at(at), at) for at in (DEAD, DEAD + SECOND))
+    first, later = (build_status(view_at(at), at) for at in (DEAD, DEAD + SECOND))
     assert first.verdict != later.verdict
     assert watch.has_changed(first)
     assert watch.format_status(first, DEAD)[1] == first.verdict
     assert not watch.has_changed(later)
-    draining = status(
+    draining = build_status(
         changed(view_at(DEAD), N1, drain=SCENARIOS["leaving"]()[0].nodes[N1].drain), DEAD
     )
     assert watch.has_changed(draining)
@@ -389,7 +392,7 @@ def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
 
 def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
     advice = "the disk is full: free some space where n3 keeps its data"
-    report = status(changed(view_at(QUIET), N3, refused_at=QUIET, refusal=advice), QUIET)
+    report = build_status(changed(view_at(QUIET), N3, refused_at=QUIET, refusal=advice), QUIET)
     assert f"n3: {advice}." in status_text(report)
 
 
@@ -398,7 +401,9 @@ def forms(finding: Finding) -> list[str]:
     columns to 1.
     """
     return list(
-        dict.fromkeys(describe_within_width(finding, width, ())[0] for width in range(99, 0, -1))
+        dict.fromkeys(
+            fitted_text_and_is_complete(finding, width, ())[0] for width in range(99, 0, -1)
+        )
     )
 
 
@@ -427,8 +432,8 @@ def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> Non
 def test_the_cause_is_dropped_instead_of_abbreviating_names() -> None:
     names = (NodeId("a@example.org"), NodeId("b@example.org"))
     finding = Finding("split", "a@example.org waits", "b@example.org hangs", names, subcode="s")
-    assert describe_within_width(finding, 40, names) == (describe(finding), True)
-    assert describe_within_width(finding, 20, names) == ("a@example.org waits", False)
+    assert fitted_text_and_is_complete(finding, 40, names) == (describe_finding(finding), True)
+    assert fitted_text_and_is_complete(finding, 20, names) == ("a@example.org waits", False)
 
 
 def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:

@@ -32,13 +32,13 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, scene_at, view_at
 from tui.cli.plain_log import PlainLog
 from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.members import screen as matrix
 from tui.screens.overview import screen as home
 from tui.screens.ring import screen as ring
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 from tui.status.state.masters import architecture_of, followers, leaders, master_status_of
 
@@ -85,7 +85,7 @@ def test_masterless_cluster_has_no_findings_about_masters() -> None:
     view = view_at(QUIET)
     assert architecture_of(view) == "masterless"
     assert leaders(view, QUIET) == ()
-    assert not any("master" in each.code for each in findings(view, QUIET))
+    assert not any("master" in each.code for each in health_findings(view, QUIET))
 
 
 # --- several masters, or none ---------------------------------------------------------------------
@@ -180,7 +180,7 @@ def test_the_architecture_is_named_only_where_it_is_not_masterless() -> None:
 
 
 def test_status_reports_the_master_of_each_node() -> None:
-    result = status(view_at(SPLIT, two_masters), SPLIT)
+    result = build_status(view_at(SPLIT, two_masters), SPLIT)
     assert result.architecture == "failover"
     assert not result.fine
     rules = {n.name: n.rule for n in result.nodes}
@@ -192,7 +192,7 @@ def test_status_reports_the_master_of_each_node() -> None:
 
 @pytest.mark.wording
 def test_wording_of_masters_in_the_status_table() -> None:
-    text = "\n".join(status_text(status(view_at(SPLIT, two_masters), SPLIT)))
+    text = "\n".join(status_text(build_status(view_at(SPLIT, two_masters), SPLIT)))
     assert "MASTER, term 1" in text
     assert "n3, term 2" in text
     assert text.endswith("architecture failover") or "architecture failover" in text
@@ -200,10 +200,10 @@ def test_wording_of_masters_in_the_status_table() -> None:
 
 def test_status_is_fine_only_if_all_nodes_follow_one_master() -> None:
     at = KILLED - SECOND
-    assert status(view_at(at, two_masters), at).fine
+    assert build_status(view_at(at, two_masters), at).fine
     view = view_at(at, two_masters)
     stray = replace(view.nodes[N2], rule=replace(view.nodes[N2].rule, master=NodeId("")))
-    assert not status(replace(view, nodes={**view.nodes, N2: stray}), at).fine
+    assert not build_status(replace(view, nodes={**view.nodes, N2: stray}), at).fine
 
 
 @pytest.mark.wording

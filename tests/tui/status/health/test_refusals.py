@@ -28,9 +28,9 @@ from tests.tui.story import MS, SECOND
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
-from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import WRITABLE, upcoming_events
-from tui.status.details.node_detail import node_sentence
+from tui.status.details.node_detail import summarize_node
 from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict
 from tui.status.state.coverage import node_state
@@ -49,7 +49,7 @@ def test_node_is_marked_refusing_until_five_seconds_after_a_failed_write() -> No
     assert node_state(view, NodeId("n1"), END).word == "alive"
     screen = paint(Scene(view, END), 120, 36).lines()
     assert any("n3" in row and "refusing" in row for row in screen)
-    assert node_sentence(view, N3, END).tone == "bad"
+    assert summarize_node(view, N3, END).tone == "bad"
     freed = disks_full("n3", until=END - 6 * SECOND)
     assert node_state(freed, NodeId("n3"), END).word == "alive"
     assert not alarms(freed, END)
@@ -114,7 +114,7 @@ def test_many_refusals_are_one_line_of_the_log() -> None:
 
 @pytest.mark.wording
 def test_wording_of_a_full_disk_in_the_log_and_on_the_node_screen() -> None:
-    sentence = node_sentence(disks_full("n3"), N3, END).text
+    sentence = summarize_node(disks_full("n3"), N3, END).text
     assert sentence.startswith("n3 cannot write to its disk (the disk is full)")
     assert lines_about_disks(disks_full("n3")) == [f"n3: failed to store 240 writes: {FULL}"]
     (both,) = lines_about_disks(disks_full("n1", "n3"))
@@ -141,7 +141,7 @@ def test_few_failed_operations_are_not_reported() -> None:
 def test_availability_claim_fails_while_operations_fail() -> None:
     def claim(view: ClusterView) -> tuple[str, str]:
         (found,) = (
-            c for c in measure_claims(Scene(view, END)) if c.text.endswith("served after retries")
+            c for c in check_guarantees(Scene(view, END)) if c.text.endswith("served after retries")
         )
         return found.mark, found.figure
 
@@ -192,7 +192,7 @@ def test_current_share_is_zero_when_nothing_has_succeeded_for_five_seconds() -> 
     )
     scene = Scene(replace(view, court=replace(view.court, operation_counts=tallies)), END)
     (served,) = (
-        claim for claim in measure_claims(scene) if claim.text.endswith("served after retries")
+        claim for claim in check_guarantees(scene) if claim.text.endswith("served after retries")
     )
     assert served.figure == "52.5% in the last 10 s"
     assert served.brief.endswith("% served, now 0.0%")

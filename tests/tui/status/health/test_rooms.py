@@ -48,7 +48,7 @@ from tests.tui.story import removed_story
 from tui.fold.events import RoomEvent
 from tui.fold.fold import describe_fact, fold
 from tui.status.details.room_lanes import locate_room
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.status.health.rooms import check_rooms
 from tui.status.health.verdict import verdict
 from tui.status.text.event_log import describe_room_burst
@@ -125,7 +125,8 @@ def test_each_room_runs_once_after_a_heal() -> None:
 
 def test_cluster_without_rooms_has_no_room_findings() -> None:
     assert not any(
-        each.code.startswith("rooms-") for each in findings(view_at(KILLED, removed_story), KILLED)
+        each.code.startswith("rooms-")
+        for each in health_findings(view_at(KILLED, removed_story), KILLED)
     )
 
 

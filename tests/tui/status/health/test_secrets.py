@@ -13,18 +13,18 @@ from tests.tui.status.scenarios import (
     quiet,
 )
 from tests.tui.story import SECOND
-from tui.cli.text.status_report import status
+from tui.cli.text.status_report import build_status
 from tui.scene import Scene
 from tui.screens.overview import screen as home
-from tui.status.health.findings import findings
+from tui.status.health.findings import health_findings
 from tui.status.health.secrets import find_secret_mismatch
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 def test_node_with_a_different_secret_is_reported_with_a_next_step() -> None:
-    report = status(*SCENARIOS["other-secret"]())
+    report = build_status(*SCENARIOS["other-secret"]())
     assert [node.state for node in report.nodes[:2]] == ["alive", "alive"]
     assert [node.name for node in report.nodes if node.other_secret] == ["n3"]
     reason = report.reasons[0]
@@ -38,7 +38,7 @@ def test_the_home_screen_explains_another_secret() -> None:
     right_column = " ".join(line.partition("││")[2].strip("│ ") for line in lines)
     (step,) = {
         finding.next_step
-        for finding in findings(view, now)
+        for finding in health_findings(view, now)
         if finding.subcode == "secrets-differ" and finding.alarm
     }
     assert step in right_column
@@ -47,14 +47,14 @@ def test_the_home_screen_explains_another_secret() -> None:
 def test_secret_of_the_larger_side_is_the_reference() -> None:
     now = quiet(3).at
     view = began_again(N2, N3, refused_at=now - SECOND)
-    secret = find_secret_mismatch(view, agreement(view, now), now)
+    secret = find_secret_mismatch(view, member_agreement(view, now), now)
     assert secret is not None
     assert (secret.nodes, secret.model) == ((N1,), N2)
 
 
 @pytest.mark.parametrize("name", ["restarted-cut-off", "old-secret-errors"])
 def test_a_node_that_restarted_behind_a_broken_network_is_cut_off(name: str) -> None:
-    report = status(*SCENARIOS[name]())
+    report = build_status(*SCENARIOS[name]())
     assert [node.cut_off for node in report.nodes] == [False, False, True]
     assert not any(node.other_secret for node in report.nodes)
 
@@ -62,5 +62,5 @@ def test_a_node_that_restarted_behind_a_broken_network_is_cut_off(name: str) -> 
 def test_a_different_secret_is_reported_before_the_restarted_node_suspects_its_peers() -> None:
     view, now = SCENARIOS["other-secret"]()
     view = changed(view, N3, beliefs=quiet(3).nodes[N3].beliefs)
-    assert not agreement(view, now).network_groups
-    assert status(view, now).reasons[0].subcode == "secrets-differ"
+    assert not member_agreement(view, now).network_groups
+    assert build_status(view, now).reasons[0].subcode == "secrets-differ"

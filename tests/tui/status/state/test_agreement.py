@@ -35,29 +35,34 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_change
 from tui.screens.members.screen import paint
-from tui.status.state.agreement import agreement, disagrees_with_majority, is_live, sides
+from tui.status.state.agreement import (
+    disagrees_with_majority,
+    is_live,
+    member_agreement,
+    split_sides,
+)
 from tui.status.state.coverage import (
     common_ring,
     node_states,
     partitions_by_replica_count,
     replicas_per_member,
 )
-from tui.status.text.event_log import cut_off_text
+from tui.status.text.event_log import isolated_nodes_text
 from tui.view.model import LAB, ClusterView
 
 N3 = NodeId("n3")
 
 
 def test_a_quiet_cluster_agrees() -> None:
-    judged = agreement(view_at(QUIET), QUIET)
-    assert judged.all
-    assert judged.agreeing == len(judged.observers) == 5
-    assert judged.since == 0
-    assert judged.state(N4) is MemberState.ALIVE
+    judged = member_agreement(view_at(QUIET), QUIET)
+    assert judged.all_agree
+    assert judged.agreeing_count == len(judged.observers) == 5
+    assert judged.disputed_since == 0
+    assert judged.majority_state(N4) is MemberState.ALIVE
 
 
 def test_only_live_observers_count() -> None:
-    judged = agreement(view_at(SUSPECTED), SUSPECTED)
+    judged = member_agreement(view_at(SUSPECTED), SUSPECTED)
     assert judged.observers == ("n1", "n2", "n3", "n5")
     nodes = view_at(QUIET).nodes
     assert is_live(nodes[N4], QUIET)
@@ -67,27 +72,27 @@ def test_only_live_observers_count() -> None:
 
 
 def test_lagging_node_is_named_with_its_delay() -> None:
-    judged = agreement(view_at(SUSPECTED), SUSPECTED)
-    assert not judged.all
-    assert judged.agreeing == 3
+    judged = member_agreement(view_at(SUSPECTED), SUSPECTED)
+    assert not judged.all_agree
+    assert judged.agreeing_count == 3
     assert judged.differing[N3] == (N4,)
     assert judged.subjects[N4].late == (N3,)
-    assert judged.stale_since(N3) == judged.since == KILLED + 310 * MS
+    assert judged.stale_since(N3) == judged.disputed_since == KILLED + 310 * MS
     assert judged.stale_opinion_counts[N3] == 1
     assert judged.stale_opinion_counts[NodeId("n1")] == 0
 
 
 def test_the_first_to_know_differs_from_the_majority_but_is_not_behind() -> None:
     at = KILLED + 330 * MS
-    judged = agreement(view_at(at), at)
+    judged = member_agreement(view_at(at), at)
     assert judged.differing[NodeId("n2")] == (N4,)
     assert judged.stale_opinion_counts[NodeId("n2")] == 0
-    assert judged.state(N4) is MemberState.ALIVE
+    assert judged.majority_state(N4) is MemberState.ALIVE
 
 
 def test_a_refutation_is_newer_than_the_suspicion() -> None:
     at = KILLED + 2_080 * MS
-    subject = agreement(view_at(at, paused_story), at).subjects[N4]
+    subject = member_agreement(view_at(at, paused_story), at).subjects[N4]
     assert subject.newest is not None
     assert subject.newest.state is MemberState.ALIVE
     assert set(subject.late) == {"n1", "n5"}
@@ -95,15 +100,15 @@ def test_a_refutation_is_newer_than_the_suspicion() -> None:
 
 def test_new_epoch_supersedes_a_death() -> None:
     at = STARTED + 330 * MS
-    subject = agreement(view_at(at), at).subjects[N4]
+    subject = member_agreement(view_at(at), at).subjects[N4]
     assert subject.newest is not None
     assert subject.newest.state is MemberState.ALIVE
 
 
 def test_groups_that_mark_each_other_dead_are_two_sides() -> None:
     at = KILLED + 5 * SECOND
-    assert sides(view_at(at, split_story), at) == (("n3", "n4", "n5"), ("n1", "n2"))
-    assert sides(view_at(QUIET), QUIET) == ()
+    assert split_sides(view_at(at, split_story), at) == (("n3", "n4", "n5"), ("n1", "n2"))
+    assert split_sides(view_at(QUIET), QUIET) == ()
 
 
 def test_node_state_in_a_split_comes_from_its_own_side() -> None:
@@ -122,14 +127,14 @@ def test_node_state_in_a_split_comes_from_its_own_side() -> None:
 def test_views_in_a_split_agree_only_within_each_side() -> None:
     at = KILLED + 5 * SECOND
     view = view_at(at, split_story)
-    judged = agreement(view, at)
+    judged = member_agreement(view, at)
     for name in judged.observers:
-        columns = judged.seen_by(name)
+        columns = judged.opinions_on_side_of(name)
         assert not any(
             disagrees_with_majority(view.nodes[name], columns[other]) for other in view.nodes
         )
         assert judged.stale_opinion_counts[name] == judged.stale_since(name) == 0
-    assert not judged.all
+    assert not judged.all_agree
     lines = "\n".join(paint(Scene(view, at), 120, 36).lines())
     assert "▐" not in lines
     assert set(re.findall(r"(\d) of 4", lines)) == {"1", "2"}
@@ -157,7 +162,7 @@ def test_isolated_node_takes_the_state_that_other_nodes_report() -> None:
         n2: replace(view.nodes[n2], beliefs=view.nodes[n2].beliefs | {n1: back}),
     }
     lonely = replace(view, nodes=view.nodes | cut)
-    assert sides(lonely, at) == (("n3", "n4", "n5"), ("n1",), ("n2",))
+    assert split_sides(lonely, at) == (("n3", "n4", "n5"), ("n1",), ("n2",))
     assert [s.word for s in node_states(lonely, at).values()] == ["dead", "dead"] + ["alive"] * 3
 
 
@@ -165,7 +170,7 @@ def test_isolated_node_takes_the_state_that_other_nodes_report() -> None:
 def test_late_news_of_a_return_is_not_a_split() -> None:
     for delay in range(0, 600, 75):
         at = STARTED + delay * MS
-        assert sides(view_at(at), at) == ()
+        assert split_sides(view_at(at), at) == ()
 
 
 # --- owners ----------------------------------------------------------------------------------------
@@ -180,17 +185,17 @@ def test_every_partition_replica_is_counted() -> None:
 
 def test_dead_owner_does_not_serve_and_one_suspicion_changes_nothing() -> None:
     view = view_at(DEAD)
-    counts = partitions_by_replica_count(view.nodes, agreement(view, DEAD), DEAD)
+    counts = partitions_by_replica_count(view.nodes, member_agreement(view, DEAD), DEAD)
     assert counts == (0, 0, 41, 23)
     doubt = {
         n: replace(node, process="running") if n == N4 else node for n, node in view.nodes.items()
     }
     at = KILLED + 330 * MS
     early = {**view_at(at).nodes, N4: replace(view_at(at).nodes[N4], process="running")}
-    judged = agreement(replace(view, nodes=early), at)
+    judged = member_agreement(replace(view, nodes=early), at)
     assert partitions_by_replica_count(early, judged, at) == (0, 0, 0, 64)
     assert partitions_by_replica_count(
-        doubt, agreement(replace(view, nodes=doubt), DEAD), DEAD
+        doubt, member_agreement(replace(view, nodes=doubt), DEAD), DEAD
     ) == (0, 0, 41, 23)
 
 
@@ -200,7 +205,7 @@ def test_replica_in_transfer_does_not_serve() -> None:
     assert ring is not None
     owned = next(p for p, o in enumerate(ring.owners) if ring.members.index(N3) in o)
     nodes = {**view.nodes, N3: replace(view.nodes[N3], filling=1, filling_partitions=(owned,))}
-    assert partitions_by_replica_count(nodes, agreement(view, QUIET), QUIET) == (0, 0, 1, 63)
+    assert partitions_by_replica_count(nodes, member_agreement(view, QUIET), QUIET) == (0, 0, 1, 63)
 
 
 def test_story_extends_past_the_death() -> None:
@@ -232,9 +237,9 @@ def test_beliefs_of_an_isolated_node_are_not_news() -> None:
     assert news.subject == "n2"
     assert news.unaware == ()
     assert {d.text for d in view.disagreements if d.began > START + 5 * SECOND} == {
-        cut_off_text([NodeId("n2")])
+        isolated_nodes_text([NodeId("n2")])
     }
-    judged = agreement(view, view.at)
+    judged = member_agreement(view, view.at)
     assert not any(judged.stale_opinion_counts[NodeId(n)] for n in ("n1", "n3", "n4", "n5"))
 
 

@@ -14,7 +14,11 @@ from cluster.runtime.network.faults import TransportFault, TransportFaults
 from cluster.values.members import NOBODY, NodeId
 from tests.world import World
 from tui.fold.fold import fold
-from tui.status.state.legacy_findings import disk_cause, fault_magnitude_by_peer, has_full_disk
+from tui.status.state.legacy_findings import (
+    disk_error_cause,
+    fault_magnitude_by_peer,
+    has_full_disk,
+)
 from tui.view.model import ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -53,7 +57,7 @@ def test_disk_cause_is_parsed_only_if_the_node_does_not_report_it() -> None:
         ]
         for facts in ([fact], failures):
             node = fold(ClusterView(), facts).nodes[N1]
-            assert disk_cause(node.refusal, node.disk_cause) == expected
+            assert disk_error_cause(node.refusal, node.disk_cause) == expected
         assert fold(ClusterView(), failures).events[-1].text.endswith(f"writes: {expected}")
 
 
@@ -65,7 +69,7 @@ def test_fault_amounts_are_the_same_from_fields_and_from_older_text() -> None:
     for kind, expected in (("delay", ((N2, 200),)), ("loss", ((NOBODY, 30),))):
         assert (
             fault_magnitude_by_peer(
-                FaultInjected(kind, N1, (), "", faults.fault_amounts_by_peer(kind))
+                FaultInjected(kind, N1, (), "", faults.loss_or_delay_by_peer(kind))
             )
             == expected
         )

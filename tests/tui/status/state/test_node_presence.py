@@ -9,14 +9,14 @@ from functools import cache
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
 from cluster.sim.interactive.session import START, WatchSession
 from tests.tui.status.diagnoses import shown
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import node_states
 from tui.view.model import ClusterView
 
@@ -44,7 +44,7 @@ def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterVie
     for at in range(CUT, HEALED + 3 * SECOND, STEP):
         behind = True
         while behind:
-            reply = session.handle_command(Play(at, 10_000_000, 1))
+            reply = session.handle_command(AdvanceTime(at, 10_000_000, 1))
             view, behind = fold(view, reply.facts), reply.behind
         if at in orders:
             reply = session.handle_command(orders[at])
@@ -60,10 +60,10 @@ def test_partition_is_reported_as_a_partition_throughout(
 ) -> None:
     for view in views(verb, subject, seed):
         now, line = view.at, verdict(view, view.at)
-        context = f"{(now - START) / SECOND:.1f} s: {line.whole}"
+        context = f"{(now - START) / SECOND:.1f} s: {line.full_text}"
         assert ABSENT.isdisjoint(shown(line)), context
         lasts = CUT <= now < HEALED
-        assert bool(agreement(view, now).network_groups) == lasts, context
+        assert bool(member_agreement(view, now).network_groups) == lasts, context
         assert lasts or all(due.when != RECONNECTED for due in upcoming_events(Scene(view, now))), (
             context
         )

@@ -12,16 +12,22 @@ from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of, redis
 from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
 from tui.scene import Scene
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
-from tui.status.state.placement import Health, fallbacks, hash_tag, locate_key, ring_health
+from tui.status.state.placement import (
+    Health,
+    hash_tag,
+    hint_fallback_nodes,
+    locate_key,
+    ring_health,
+)
 from tui.view.model import ClusterView
 
 
 def health_counts(scene: Scene) -> list[int]:
     ring = common_ring(scene.view.nodes, scene.now)
     assert ring is not None
-    partitions = ring_health(scene.view, ring, agreement(scene.view, scene.now)).partitions
+    partitions = ring_health(scene.view, ring, member_agreement(scene.view, scene.now)).partitions
     return [partitions.count(level) for level in Health]
 
 
@@ -32,7 +38,7 @@ def test_health_agrees_with_the_counts_of_the_verdict() -> None:
     )
     for scene in (cluster_of(5), cluster_of(7, "n2", "n3"), filling, split):
         none, one, two, three = partitions_by_replica_count(
-            scene.view.nodes, agreement(scene.view, scene.now), scene.now
+            scene.view.nodes, member_agreement(scene.view, scene.now), scene.now
         )
         assert health_counts(scene) == [three, two, one + none]
 
@@ -48,7 +54,7 @@ def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
         location = locate_key(ClusterView(), reported, key)
         assert location is not None
         assert location.partition == partition_of(key.encode(), 64)
-        ranking = (*location.replicas, *fallbacks(reported, location.partition))
+        ranking = (*location.replicas, *hint_fallback_nodes(reported, location.partition))
         assert ranking == ring.preference_list(location.partition)
 
 

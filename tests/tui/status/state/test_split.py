@@ -11,12 +11,12 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_
 from tui.scene import Scene
 from tui.screens.members import screen as matrix
 from tui.screens.node import screen as node
-from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.screens.recovery import screen as recovery
-from tui.status.state.agreement import agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
-from tui.status.text.event_log import cut_off_text
+from tui.status.text.event_log import isolated_nodes_text
 from tui.view.model import ClusterView
 
 AT = KILLED + 5 * SECOND
@@ -29,7 +29,7 @@ def split() -> ClusterView:
 
 def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
     view = split()
-    judged, ring = agreement(view, AT), common_ring(view.nodes, AT)
+    judged, ring = member_agreement(view, AT), common_ring(view.nodes, AT)
     assert ring is not None
     left = {ring.members.index(N1), ring.members.index(N2)}
     expected = [0] * 4
@@ -61,19 +61,22 @@ def test_hints_for_the_other_side_wait_for_reconnection() -> None:
 @pytest.mark.wording
 def test_overview_and_matrix_report_the_same_split() -> None:
     scene = Scene(split(), AT)
-    (claim,) = (c for c in measure_claims(scene) if c.text == "Nodes agree on membership")
+    (claim,) = (c for c in check_guarantees(scene) if c.text == "Nodes agree on membership")
     assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
     lines = "\n".join(matrix.paint(scene, 120, 36).lines())
     assert "split: n3 n4 n5 | n1 n2" in lines
 
 
 def test_a_disagreement_names_all_that_are_cut_off() -> None:
-    assert {d.text for d in split().disagreements if not d.ended} == {cut_off_text([N1, N2])}
+    assert {d.text for d in split().disagreements if not d.ended} == {isolated_nodes_text([N1, N2])}
 
 
 @pytest.mark.wording
 def test_wording_of_nodes_that_are_cut_off() -> None:
-    assert [cut_off_text([N1, N2]), cut_off_text([N2])] == ["n1 n2 are cut off", "n2 is cut off"]
+    assert [isolated_nodes_text([N1, N2]), isolated_nodes_text([N2])] == [
+        "n1 n2 are cut off",
+        "n2 is cut off",
+    ]
 
 
 @pytest.mark.wording
@@ -89,7 +92,7 @@ def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
 
 def test_forecast_without_a_split_names_no_side() -> None:
     view = view_at(KILLED + 3_200 * MS)
-    judged = agreement(view, KILLED + 3_200 * MS)
+    judged = member_agreement(view, KILLED + 3_200 * MS)
     assert not judged.sides
     due = upcoming_events(Scene(view, KILLED + 3_200 * MS))
     assert [figures(each.what)[0] for each in due if each.left >= 0] == ["n4"]

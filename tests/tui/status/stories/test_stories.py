@@ -24,7 +24,7 @@ from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
 from tui.fold.fold import fold
-from tui.status.stories.story import STEPS_MAX, Story, build_story, default_trace, story_roots
+from tui.status.stories.story import STEPS_MAX, CausalTrace, build_trace, default_trace, trace_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     displayed_trace,
@@ -45,7 +45,7 @@ from tui.view.model import ClusterView
 from tui.view.trace import CHUNK, CHUNKS_MAX, TRACED, Trace, extend_trace
 
 
-def payloads(story: Story, kind: type) -> list[object]:
+def payloads(story: CausalTrace, kind: type) -> list[object]:
     return [step.fact.payload for step in story.steps if isinstance(step.fact.payload, kind)]
 
 
@@ -61,14 +61,14 @@ def test_every_step_of_a_put_descends_from_its_start() -> None:
     assert kinds.count("replicawritten") == 2
     assert all(arrow.received is not None for arrow in put.arrows)
     assert len(payloads(put, OperationFinished)) == 1
-    assert put.path(put.root) == {step.id for step in put.steps}
+    assert put.causes_and_effects(put.root) == {step.id for step in put.steps}
 
 
 def test_operation_result_is_caused_by_a_reply() -> None:
     seen, now = view()
     put = operations(TraceIndex(seen.trace), now)[0]
     (end,) = [s for s in put.steps if isinstance(s.fact.payload, OperationFinished)]
-    before = put.before(end.id)
+    before = put.transitive_causes(end.id)
     arrivals = [s for s in put.steps if s.id in before and s.fact.node == put.about
                 and isinstance(s.fact.payload, MessageReceived)]  # fmt: skip
     assert arrivals
@@ -79,9 +79,11 @@ def test_effects_never_precede_their_causes() -> None:
     seen, now = view()
     index = TraceIndex(seen.trace)
     for each in [*operations(index, now), accusation(index, now)]:
-        place = {step.id: step.order for step in each.steps}
+        place = {step.id: step.causal_sort_key for step in each.steps}
         for step in each.steps:
-            assert all(place[cause] < step.order for cause in step.causes if cause in place)
+            assert all(
+                place[cause] < step.causal_sort_key for cause in step.causes if cause in place
+            )
 
 
 def test_missed_write_shows_the_lost_message_and_the_hint() -> None:
@@ -126,10 +128,10 @@ def test_missed_probe_causes_the_suspicion() -> None:
 def test_message_counts_as_lost_only_after_a_delay() -> None:
     seen, now = view()
     index = TraceIndex(seen.trace)
-    root = next(f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted))
-    early = build_story(index, root, root.at + 10 * MS)
+    root = next(f for f in trace_roots(index, now) if isinstance(f.payload, OperationStarted))
+    early = build_trace(index, root, root.at + 10 * MS)
     assert not any(arrow.lost for arrow in early.arrows)
-    late = build_story(index, root, root.at + SECOND)
+    late = build_trace(index, root, root.at + SECOND)
     assert any(arrow.lost for arrow in late.arrows)
 
 
@@ -142,9 +144,9 @@ def test_wording_of_lost_messages_and_accusations() -> None:
     assert f"{lost.to} didn't respond" in summarize_trace(put).text
     assert "keeps a hint for" in summarize_trace(put).text
     assert f"4 nodes marked {lost.to} as dead" in summarize_trace(accusation(index, now)).text
-    root = next(f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted))
+    root = next(f for f in trace_roots(index, now) if isinstance(f.payload, OperationStarted))
     for after, phrase in ((10 * MS, "in flight"), (SECOND, "presumed lost (inferred)")):
-        story = build_story(index, root, root.at + after)
+        story = build_trace(index, root, root.at + after)
         assert phrase in " ".join(describe_step(step, story) for step in story.steps)
 
 
@@ -194,7 +196,7 @@ def test_stepping_visits_every_step_and_wraps_around() -> None:
 
 def test_browsing_visits_every_story_and_stops_at_the_ends() -> None:
     seen, now = view()
-    roots = [fact.id for fact in reversed(story_roots(TraceIndex(seen.trace), now))]
+    roots = [fact.id for fact in reversed(trace_roots(TraceIndex(seen.trace), now))]
     assert len(roots) >= 4
     selection = EMPTY_SELECTION
     for _ in roots:

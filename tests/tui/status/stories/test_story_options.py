@@ -14,15 +14,15 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_known_roles
 from tests.tui.traced import death, looked, missed, put, text, view
-from tui.dashboard.selection import Selection, after_key
-from tui.draw.axis import CutTimeAxis
+from tui.dashboard.selection import Selection, apply_shortcut
+from tui.draw.axis import TimeAxisWithBreaks
 from tui.keys import SCREENS
 from tui.names import Action
 from tui.scene import Scene
 from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.messages.screen import paint
-from tui.screens.messages.true_scale import lay_out_story, rounded_step_time
-from tui.status.stories.story import StoryTopic, build_story, concurrent_gossip, story_roots
+from tui.screens.messages.true_scale import lay_out_trace, step_time_us
+from tui.status.stories.story import TraceFilter, build_trace, concurrent_gossip, trace_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     ZOOM_LEAST,
@@ -42,7 +42,7 @@ from tui.view.model import Simulated
 def test_key_filter_skips_stories_of_other_keys() -> None:
     scene = put(0)
     trace_selection = toggle_trace_filter(scene.view, scene.now, scene.story_selection)
-    assert trace_selection.only == StoryTopic("operation", "room:7/a1")
+    assert trace_selection.only == TraceFilter("operation", "room:7/a1")
     keys: set[str] = set()
     for _ in range(12):
         trace_selection = select_adjacent_trace(scene.view, scene.now, trace_selection, -1)
@@ -57,11 +57,11 @@ def test_key_filter_skips_stories_of_other_keys() -> None:
 def test_node_filter_shows_only_its_suspicions() -> None:
     scene = death()
     trace_selection = toggle_trace_filter(scene.view, scene.now, EMPTY_SELECTION)
-    assert trace_selection.only == StoryTopic("accusation", NodeId("n5"))
+    assert trace_selection.only == TraceFilter("accusation", NodeId("n5"))
     index = TraceIndex(scene.view.trace)
     about = [
-        build_story(index, fact, scene.now)
-        for fact in story_roots(index, scene.now, 40, trace_selection.only)
+        build_trace(index, fact, scene.now)
+        for fact in trace_roots(index, scene.now, 40, trace_selection.only)
     ]
     assert about
     assert {story.about for story in about} == {"n5"}
@@ -70,7 +70,7 @@ def test_node_filter_shows_only_its_suspicions() -> None:
 
 @pytest.mark.wording
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
-    scene = looked(death(), only=StoryTopic("operation", "nobody/wrote/this"))
+    scene = looked(death(), only=TraceFilter("operation", "nobody/wrote/this"))
     assert displayed_trace(scene.view, scene.now, scene.story_selection) is None
     screen_text = text(paint(scene, 80, 24))
     assert "no story about nobody/wrote/this" in screen_text
@@ -84,8 +84,8 @@ def test_only_drawn_gossip_is_counted() -> None:
     assert story is not None
     near = concurrent_gossip(TraceIndex(scene.view.trace), story, scene.now)
     assert near, "the nodes gossiped meanwhile"
-    picture = lay_out_story(scene, story, (0, 2), (120, 20))
-    assert isinstance(picture.axis, CutTimeAxis)
+    picture = lay_out_trace(scene, story, (0, 2), (120, 20))
+    assert isinstance(picture.axis, TimeAxisWithBreaks)
     outside = [w for w in near if not picture.axis.covers(w.sent.hlc)]
     assert outside, "some of it in what the axis leaves out"
     screen_text = text(paint(scene, 120, 36))
@@ -100,10 +100,10 @@ def test_vertical_layout_has_one_ordered_row_per_time() -> None:
     scene = looked(missed(), turned=True, true_scale=True)
     story = scene.story_selection.story
     assert story is not None
-    picture = lay_out_story(scene, story, (0, 2), (120, 28))
-    rows = [picture.axis.column(rounded_step_time(step)) for step in picture.steps]
+    picture = lay_out_trace(scene, story, (0, 2), (120, 28))
+    rows = [picture.axis.column(step_time_us(step)) for step in picture.steps]
     assert rows == sorted(rows)
-    assert len(set(rows)) == len({rounded_step_time(step) for step in picture.steps})
+    assert len(set(rows)) == len({step_time_us(step) for step in picture.steps})
     assert re.search(r"\+\d+\.\d \w", text(paint(scene, 120, 36)))
 
 
@@ -113,7 +113,7 @@ def test_short_vertical_layout_includes_the_selected_step() -> None:
     assert story is not None
     for step in story.steps:
         near = looked(scene, story=story, step=step.id)
-        picture = lay_out_story(near, story, (0, 2), (80, 5))
+        picture = lay_out_trace(near, story, (0, 2), (80, 5))
         assert step in picture.steps
         assert picture.bottom <= 6
 
@@ -142,15 +142,15 @@ def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
 def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> None:
     scene = missed()
     selection = Selection(screen="flow", look=scene.story_selection)
-    selection = after_key(selection, "only", scene.view, scene.now)
-    selection = after_key(selection, "back", scene.view, scene.now)
+    selection = apply_shortcut(selection, "only", scene.view, scene.now)
+    selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert selection.look.story is None
     assert selection.look.only is not None
-    selection = after_key(selection, "back", scene.view, scene.now)
+    selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert selection.look == EMPTY_SELECTION
     assert selection.screen == "flow"
     assert undo_selection(selection.look) is None
-    assert after_key(selection, "back", scene.view, scene.now).screen == "home"
+    assert apply_shortcut(selection, "back", scene.view, scene.now).screen == "home"
 
 
 KEYS: list[Action] = ["only", "gossip", "turn", "zoom", "next_node", "right", "older", "back"]
@@ -163,7 +163,7 @@ def test_story_paints_after_any_keys_at_any_size(
     seen, now = view()
     selection = Selection(screen="flow", look=TraceSelection())
     for action in pressed:
-        selection = replace(after_key(selection, action, seen, now), screen="flow")
+        selection = replace(apply_shortcut(selection, action, seen, now), screen="flow")
     scene = Scene(seen, now, can_inject_faults=True, story_selection=selection.look)
     assert_known_roles(paint(scene, width, height))
 

@@ -12,7 +12,7 @@ from tui.fold.fold import fold
 from tui.names import Action
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
-from tui.status.stories.story_list import SPLIT, entry_id, story_entries
+from tui.status.stories.story_list import SPLIT, list_entry_id, trace_list_entries
 from tui.status.stories.story_playback import (
     NO_STORIES,
     PLAY_US,
@@ -106,7 +106,7 @@ def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
     selection = update_saved_traces(EMPTY_SELECTION, *view(), KEY.decode())
     seen, now = before_the_failure()
     selection = update_saved_traces(selection, seen, now, KEY.decode())
-    entries = story_entries(TraceIndex(seen.trace), selection.kept, now, None)
+    entries = trace_list_entries(TraceIndex(seen.trace), selection.kept, now, None)
     stories = [
         displayed_trace(seen, now, selection),
         selection.kept.playing,
@@ -136,7 +136,7 @@ def test_right_visits_each_group_of_the_list_and_returns() -> None:
     while not visited or visited[-1] != "detection":
         selection = press(selection, "right")
         assert selection.story is not None
-        visited.append(entry_id(selection.story, selection.kept))
+        visited.append(list_entry_id(selection.story, selection.kept))
         assert len(visited) == len(set(visited))
     assert {"hint", "write", "read", "ping"} <= set(visited)
 
@@ -176,5 +176,5 @@ def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_s
         if kept.split_at and kept.detection is not None:
             subjects.add(kept.detection.about)
     assert len(subjects) == 1
-    entries = story_entries(TraceIndex(Trace()), kept, now, None)
+    entries = trace_list_entries(TraceIndex(Trace()), kept, now, None)
     assert [entry.group for entry in entries if entry.id == "detection"] == [SPLIT]

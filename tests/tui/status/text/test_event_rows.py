@@ -101,11 +101,11 @@ def test_an_important_row_displaces_newer_rows_only_while_it_is_recent() -> None
 def test_a_count_of_sampled_nodes_says_so() -> None:
     nodes = [NodeId(f"n{number}") for number in range(1000)]
     lines = [line(at, name, "node.start") for at, name in enumerate(nodes[:32])]
-    assert merge_lines(lines, nodes, sampled=True)[0].texts == ("32 sampled nodes started",)
+    assert merge_lines(lines, nodes, nodes_sampled=True)[0].texts == ("32 sampled nodes started",)
 
 
 @pytest.mark.wording
 def test_confirmations_have_a_variant_for_a_narrow_panel() -> None:
     lines = [line(number, f"n{number}", "confirmed", "n3") for number in range(4, 36)]
-    (row,) = merge_lines(lines, NODES, sampled=True)
+    (row,) = merge_lines(lines, NODES, nodes_sampled=True)
     assert row.texts[-1] == "Suspicion of n3 confirmed"

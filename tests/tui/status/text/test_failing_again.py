@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import MemberState, NodeId
@@ -19,7 +19,7 @@ from tests.tui.story import DEAD_STATE, KILLED, N4, STARTED, SUSPECT, Teller, fa
 from tests.tui.story import MS as STORY_MS
 from tui.fold.fold import fold
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import agreement, is_live
+from tui.status.state.agreement import is_live, member_agreement
 from tui.status.text.incident_summary import summary
 from tui.view.format import StatusLine
 from tui.view.model import LAB, OBSERVER, ClusterView
@@ -143,7 +143,7 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = theatre.handle_command(Play(at, 10_000_000, 1))
+            answer = theatre.handle_command(AdvanceTime(at, 10_000_000, 1))
             view, behind = fold(view, answer.facts), answer.behind
         if at >= then:
             subject = f"n{rng.randint(1, nodes)}"
@@ -155,7 +155,7 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
 
 
 def _check(view: ClusterView, now: int) -> None:
-    judged = agreement(view, now)
+    judged = member_agreement(view, now)
     gone: list[NodeId] = []
     for name, node in view.nodes.items():
         held = {

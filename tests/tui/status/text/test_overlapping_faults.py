@@ -10,7 +10,7 @@ import pytest
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
 from cluster.facts import Fact, HintsDelivered
-from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from tests.tui.status.diagnoses import diagnosis, figures
@@ -35,7 +35,7 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = session.handle_command(Play(at, 10_000_000))
+            answer = session.handle_command(AdvanceTime(at, 10_000_000))
             view, behind = fold(view, answer.facts), answer.behind
             delivered += [
                 (f, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
@@ -68,7 +68,7 @@ def _check_ages(line: StatusLine, active_faults: dict[str, tuple[str, int]], now
     cuts = [since for kind, since in active_faults.values() if kind == "isolate"]
     for start, end, finding in line.spans:
         # The text after the semicolon lists rejoined nodes.
-        text = line.whole[start:end].partition(";")[0]
+        text = line.full_text[start:end].partition(";")[0]
         if (
             finding.code in ("node-failed", "node-dead")
             or diagnosis(finding) == "several-failed/away"

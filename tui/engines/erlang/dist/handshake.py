@@ -99,12 +99,12 @@ class FullError(ErlangError):
     default_kind = "closed"
 
 
-class OtherNameError(ErlangError):
+class NameMismatchError(ErlangError):
     """Raised when the node that accepts a connection has a different name than expected."""
 
-    def __init__(self, expected: str, actual: str, step: str = "") -> None:
-        step = step or f"use erlang://{actual}"
-        super().__init__(f"the node at {expected} is named {actual}; {step}")
+    def __init__(self, expected: str, actual: str, advice: str = "") -> None:
+        advice = advice or f"use erlang://{actual}"
+        super().__init__(f"the node at {expected} is named {actual}; {advice}")
         self.actual = actual
 
 
@@ -125,7 +125,7 @@ def format_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def port_advice(node: str) -> str:
+def no_epmd_advice(node: str) -> str:
     """Return advice on how to reach a node that is not registered with a port mapper."""
     name, _, host = node.partition("@")
     host = f"[{host}]" if ":" in host else host
@@ -157,7 +157,7 @@ def parse_port_response(raw: bytes, node: str) -> int:
     name, _, host = node.partition("@")
     if len(raw) < 2 or raw[0] != PORT2_RESP:
         cause = f"the server at {host} is not a port mapper (epmd)"
-        raise not_found(node, cause, "wrong-protocol", f"; {port_advice(node)}")
+        raise port_lookup_error(node, cause, "wrong-protocol", f"; {no_epmd_advice(node)}")
     if raw[1]:
         raise NodeExitedError(
             f"{node} is not running: {name} is not registered with the port mapper (epmd) on {host}"
@@ -198,23 +198,23 @@ def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
     return frozenset(name for name in names if NODE.match(name))
 
 
-async def fetch_epmd_names(host: str, epmd: int) -> bytes:
+async def fetch_epmd_names(host: str, epmd_port: int) -> bytes:
     """Return the raw list of node names and ports from the port mapper (epmd) on `host`. Return
     empty bytes if it doesn't respond.
     """
     try:
         async with asyncio.timeout(WITHIN_S):
-            return await _query_epmd(host, epmd, ALL_NAMES)
+            return await _query_epmd(host, epmd_port, ALL_NAMES)
     except (OSError, UnicodeError):
         return b""
 
 
-async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
+async def _query_epmd(host: str, epmd_port: int, request: bytes) -> bytes:
     """Send a request to a port mapper, and read the response until the connection closes.
 
     Raises OSError or UnicodeError if the connection can't be opened.
     """
-    reader, writer = await open_streams(host, epmd)
+    reader, writer = await open_streams(host, epmd_port)
     raw = b""
     try:
         writer.write(request)
@@ -227,19 +227,21 @@ async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
     return raw
 
 
-async def query_node_port(node: str, epmd: int, host: str = "") -> int:
+async def query_node_port(node: str, epmd_port: int, host: str = "") -> int:
     """Look up a node's port in the port mapper on `host`, which defaults to the host in the node's
     name. Raises ErlangError if the lookup fails.
     """
     name, host = node.partition("@")[0], host or node.partition("@")[2]
     try:
-        raw = await _query_epmd(host, epmd, encode_port_request(name))
+        raw = await _query_epmd(host, epmd_port, encode_port_request(name))
     except (OSError, UnicodeError) as error:
-        error_text = reason(error)
+        error_text = describe_os_error(error)
         refused = isinstance(error, ConnectionRefusedError)
-        advice = f"; {port_advice(node)}, and otherwise start epmd" if refused else ""
-        cause = f"no port mapper (epmd) responds at {format_address(host, epmd)} ({error_text})"
-        raise not_found(node, cause, connect_failure_kind(error), advice) from None
+        advice = f"; {no_epmd_advice(node)}, and otherwise start epmd" if refused else ""
+        cause = (
+            f"no port mapper (epmd) responds at {format_address(host, epmd_port)} ({error_text})"
+        )
+        raise port_lookup_error(node, cause, connect_failure_kind(error), advice) from None
     return parse_port_response(raw, node)
 
 
@@ -248,19 +250,19 @@ def connect_failure_kind(error: OSError | UnicodeError) -> PollErrorKind:
     return "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"
 
 
-def not_found(node: str, cause: str, kind: PollErrorKind, advice: str = "") -> ErlangError:
+def port_lookup_error(node: str, cause: str, kind: PollErrorKind, advice: str = "") -> ErlangError:
     """Return the error for a node whose port can't be looked up."""
     return ErlangError(f"{cause}, so {node} cannot be located{advice}", kind, short=cause)
 
 
-def epmd_timeout_error(node: str, epmd: int) -> ErlangError:
+def epmd_timeout_error(node: str, epmd_port: int) -> ErlangError:
     """Return the error for a port mapper that doesn't respond."""
-    address = format_address(node.partition("@")[2], epmd)
+    address = format_address(node.partition("@")[2], epmd_port)
     cause = f"no port mapper (epmd) responds at {address} (timed out)"
-    return not_found(node, cause, "wrong-protocol", f"; {port_advice(node)}")
+    return port_lookup_error(node, cause, "wrong-protocol", f"; {no_epmd_advice(node)}")
 
 
-def reason(error: OSError | UnicodeError) -> str:
+def describe_os_error(error: OSError | UnicodeError) -> str:
     """Return the operating system's message for a connection error, without the text that asyncio
     adds.
     """
@@ -396,7 +398,7 @@ def encode_name_message(identity: CallerIdentity) -> bytes:
     return b"N" + pack(">QIH", FLAGS, identity.creation, len(raw)) + raw
 
 
-def parse_handshake_status(raw: bytes, node: str) -> bool:
+def is_handshake_accepted(raw: bytes, node: str) -> bool:
     """Parse the status message of the handshake, and return True if the peer accepts the
     connection.
 
@@ -435,7 +437,7 @@ def parse_challenge(raw: bytes, node: str) -> Challenge:
             f"{short}, the oldest release that masterless supports", "wrong-protocol", short
         )
     if name != node:
-        raise OtherNameError(node, name)
+        raise NameMismatchError(node, name)
     return Challenge(flags, challenge, creation, name)
 
 
@@ -444,7 +446,7 @@ def challenge_digest(cookie: str, challenge: int) -> bytes:
     return md5(f"{cookie}{challenge}".encode("latin-1", "replace"), usedforsecurity=False).digest()
 
 
-def reply(cookie: str, challenge: int, own_challenge: int) -> bytes:
+def encode_challenge_reply(cookie: str, challenge: int, own_challenge: int) -> bytes:
     """Encode the reply to the peer's handshake challenge. The reply contains a digest that proves
     knowledge of the cookie, and a new challenge for the peer.
     """

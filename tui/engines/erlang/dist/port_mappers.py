@@ -14,10 +14,10 @@ from tui.engines.erlang.dist.handshake import fetch_epmd_names, parse_names_resp
 from tui.engines.erlang.dist.transport import host_of
 
 
-async def query_port_mappers(hosts: Iterable[str], epmd: int) -> dict[str, bytes]:
+async def query_port_mappers(hosts: Iterable[str], epmd_port: int) -> dict[str, bytes]:
     """Return the response of each host's port mapper to a request for all names."""
     hosts = list(hosts)
-    responses = await asyncio.gather(*(fetch_epmd_names(host, epmd) for host in hosts))
+    responses = await asyncio.gather(*(fetch_epmd_names(host, epmd_port) for host in hosts))
     return dict(zip(hosts, responses, strict=True))
 
 
@@ -42,17 +42,17 @@ def registered_nodes(responses: Mapping[str, bytes], known: Set[NodeId]) -> froz
 
 
 def _resolve_node_names(
-    name: str, hosts: list[str], known: Set[NodeId], elsewhere: Set[NodeId]
+    short_name: str, hosts: list[str], known: Set[NodeId], on_other_hosts: Set[NodeId]
 ) -> Iterator[NodeId]:
-    """Yield the node names that correspond to the registered name `name` on a machine whose host
+    """Yield the node names that correspond to the registered name `short_name` on a machine whose host
     names are `hosts`.
 
-    `elsewhere` contains the known nodes whose host wasn't queried. Such a host might be another
-    name for this machine, which is usually the case for a remote shell. A node in `elsewhere` is
+    `on_other_hosts` contains the known nodes whose host wasn't queried. Such a host might be another
+    name for this machine, which is usually the case for a remote shell. A node in `on_other_hosts` is
     therefore not yielded again under a new host name.
     """
-    candidates = [NodeId(f"{name}@{host}") for host in hosts]
+    candidates = [NodeId(f"{short_name}@{host}") for host in hosts]
     if matches := [node for node in candidates if node in known]:
         yield from matches
-    elif not any(node.partition("@")[0] == name for node in elsewhere):
-        yield candidates[0] if len(candidates) == 1 else NodeId(name)
+    elif not any(node.partition("@")[0] == short_name for node in on_other_hosts):
+        yield candidates[0] if len(candidates) == 1 else NodeId(short_name)

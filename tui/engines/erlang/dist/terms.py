@@ -32,8 +32,8 @@ INTEGER_BYTES_MAX: Final = 1_024
 
 Identity: TypeAlias = "Pid | Port | ErlangRef"
 Flat: TypeAlias = "int | float | Atom | bytes | Bits | Opaque | Identity"
-Parts: TypeAlias = "list[Term] | tuple[Term, ...] | Improper | Map | ErlangRecord"
-Term: TypeAlias = "Flat | Parts"
+CompoundTerm: TypeAlias = "list[Term] | tuple[Term, ...] | Improper | Map | ErlangRecord"
+Term: TypeAlias = "Flat | CompoundTerm"
 """Any Erlang term."""
 TermAndEndOffset: TypeAlias = "tuple[Term, int]"
 
@@ -118,11 +118,11 @@ def encode_term(term: Term) -> bytes:
     large.
     """
     parts = [bytes((VERSION,))]
-    _write(term, parts)
+    _append_term(term, parts)
     return b"".join(parts)
 
 
-def _write(term: Term, parts: list[bytes]) -> None:
+def _append_term(term: Term, parts: list[bytes]) -> None:
     match term:
         case Atom():
             parts.append(_encode_atom(term))
@@ -142,7 +142,7 @@ def _write(term: Term, parts: list[bytes]) -> None:
             _append_compound_term(term, parts)
 
 
-def _append_compound_term(term: Parts, parts: list[bytes]) -> None:
+def _append_compound_term(term: CompoundTerm, parts: list[bytes]) -> None:
     inner: list[Term] = []
     end: Term | None = None
     match term:
@@ -164,11 +164,11 @@ def _append_compound_term(term: Parts, parts: list[bytes]) -> None:
             parts.append(pack(">BIB", 67, len(term.fields), term.flags))
             inner += (term.module, term.name, *term.fields, *term.values)
     for element in inner:
-        _write(element, parts)
+        _append_term(element, parts)
     if isinstance(end, list) and not end:
         parts.append(NIL)
     elif end is not None:
-        _write(end, parts)
+        _append_term(end, parts)
 
 
 def _append_identifier(term: Pid | Port | ErlangRef, parts: list[bytes]) -> None:
@@ -225,25 +225,25 @@ def decode_term(data: bytes, offset: int = 0) -> TermAndEndOffset:
     invalid.
     """
     reader = TermReader(data, offset)
-    if reader.byte() != VERSION:
+    if reader.read_byte() != VERSION:
         raise TermError("the Erlang term has no version byte")
-    return reader.term(0), reader.at
+    return reader.read_term(0), reader.at
 
 
-def decode_pair_head(data: bytes, offset: int = 0) -> Term:
+def decode_first_of_pair(data: bytes, offset: int = 0) -> Term:
     """Decode the first element of a 2-tuple without reading the second. Raises TermError if the
     term is not a 2-tuple.
     """
     reader = TermReader(data, offset)
     if reader.take(3) != bytes((VERSION, 104, 2)):
         raise TermError("a term that is not a 2-tuple")
-    return reader.term(1)
+    return reader.read_term(1)
 
 
 class TermReader:
-    def __init__(self, data: bytes, at: int = 0) -> None:
+    def __init__(self, data: bytes, offset: int = 0) -> None:
         self.data = data
-        self.at = at
+        self.at = offset
         self.parts = 0
 
     # --- primitive values ------------------------------------------------------------------------
@@ -256,37 +256,37 @@ class TermReader:
         self.at = end
         return piece
 
-    def byte(self) -> int:
+    def read_byte(self) -> int:
         return self.take(1)[0]
 
-    def number(self, layout: Layout) -> int:
+    def read_int(self, layout: Layout) -> int:
         value: int = layout.unpack(self.take(layout.size))[0]
         return value
 
-    def count(self, layout: Layout, least: int) -> int:
+    def read_length(self, layout: Layout, min_item_size: int) -> int:
         """Read the number of elements in a collection, and check that the input is long enough for
-        them. `least` is the minimum size of an element in bytes.
+        them. `min_item_size` is the minimum size of an element in bytes.
         """
-        elements = self.number(layout)
+        elements = self.read_int(layout)
         self.parts += elements
-        if self.parts > PARTS_MAX or elements * least > len(self.data) - self.at:
+        if self.parts > PARTS_MAX or elements * min_item_size > len(self.data) - self.at:
             raise TermError("the Erlang term has too many elements")
         return elements
 
     # --- terms -----------------------------------------------------------------------------------
 
-    def term(self, depth: int) -> Term:
+    def read_term(self, depth: int) -> Term:
         """Read one term that has no version byte."""
         if depth > DEPTH_MAX:
             raise TermError("the Erlang term is nested too deeply")
-        read = KINDS.get(self.byte())
+        read = KINDS.get(self.read_byte())
         if read is None:
             raise TermError(f"the Erlang term has an unknown tag ({self.data[self.at - 1]})")
         return read(self, depth + 1)
 
-    def atom(self) -> Atom:
+    def read_atom(self) -> Atom:
         """Read a term that must be an atom, such as a node, module or field name."""
-        term = self.term(DEPTH_MAX)
+        term = self.read_term(DEPTH_MAX)
         if not isinstance(term, Atom):
             raise TermError("a name in the Erlang term is not an atom")
         return term
@@ -301,37 +301,39 @@ class TermReader:
         return Atom(text)
 
     def read_terms(self, count: int, depth: int) -> list[Term]:
-        return [self.term(depth) for _ in range(count)]
+        return [self.read_term(depth) for _ in range(count)]
 
     def read_list(self, depth: int) -> Term:
         """Read a proper or improper list."""
-        items = self.read_terms(self.count(U32, 1), depth)
-        tail = self.term(depth)
+        items = self.read_terms(self.read_length(U32, 1), depth)
+        tail = self.read_term(depth)
         if isinstance(tail, list) and not tail:
             return items
         return Improper(tuple(items), tail)
 
     def read_map(self, depth: int) -> Term:
-        count = self.count(U32, 2)
-        return Map(tuple((self.term(depth), self.term(depth)) for _ in range(count)))
+        count = self.read_length(U32, 2)
+        return Map(tuple((self.read_term(depth), self.read_term(depth)) for _ in range(count)))
 
-    def record(self, depth: int) -> ErlangRecord:
+    def read_record(self, depth: int) -> ErlangRecord:
         """Read a native record, which stores all field names before the values."""
-        count = self.count(U32, 3)  # The smallest field is an empty atom and a one-byte value.
-        flags = self.byte()
-        module, name = self.atom(), self.atom()
-        fields = tuple(self.atom() for _ in range(count))
+        count = self.read_length(
+            U32, 3
+        )  # The smallest field is an empty atom and a one-byte value.
+        flags = self.read_byte()
+        module, name = self.read_atom(), self.read_atom()
+        fields = tuple(self.read_atom() for _ in range(count))
         return ErlangRecord(module, name, fields, tuple(self.read_terms(count, depth)), flags)
 
     def read_big_integer(self, size: int) -> int:
         """Read a big integer, which is a sign byte followed by `size` little-endian bytes."""
         if size > INTEGER_BYTES_MAX:
             raise TermError("an oversized integer")
-        negative = self.byte()
+        negative = self.read_byte()
         value = int.from_bytes(self.take(size), "little")
         return -value if negative else value
 
-    def binary_float(self) -> float:
+    def read_binary_float(self) -> float:
         """Read an 8-byte float. Infinity and NaN are rejected, because Erlang has neither."""
         value: float = FLOAT.unpack(self.take(8))[0]
         return _require_finite(value)
@@ -346,34 +348,36 @@ class TermReader:
 
     def read_bit_string(self) -> Bits:
         """Read a bit string, which is a binary with a partial last byte."""
-        size = self.number(U32)
-        last = self.byte()
+        size = self.read_int(U32)
+        last = self.read_byte()
         if not 1 <= last <= 8 or not size:
             raise TermError("the bit string is invalid")
         return Bits(self.take(size), last)
 
-    def read_reference(self, words: int, creation: Layout) -> ErlangRef:
-        """Read a reference, which consists of a node, a creation number and `words` ID words."""
-        if not 1 <= words <= REF_WORDS_MAX:
+    def read_reference(self, word_count: int, creation_layout: Layout) -> ErlangRef:
+        """Read a reference, which consists of a node, a creation number and `word_count` ID words."""
+        if not 1 <= word_count <= REF_WORDS_MAX:
             raise TermError("the reference has an unsupported length")
-        node = self.atom()
-        creation_number = self.number(creation)
-        return ErlangRef(node, creation_number, tuple(self.number(U32) for _ in range(words)))
+        node = self.read_atom()
+        creation_number = self.read_int(creation_layout)
+        return ErlangRef(
+            node, creation_number, tuple(self.read_int(U32) for _ in range(word_count))
+        )
 
-    def port(self, number: Layout, creation: Layout) -> Port:
+    def read_port(self, id_layout: Layout, creation_layout: Layout) -> Port:
         """Read a port, which consists of a node, an ID and a creation number."""
-        node, id_ = self.atom(), self.number(number)
-        return Port(node, id_, self.number(creation))
+        node, id_ = self.read_atom(), self.read_int(id_layout)
+        return Port(node, id_, self.read_int(creation_layout))
 
-    def pid(self, creation: Layout) -> Pid:
+    def read_pid(self, creation_layout: Layout) -> Pid:
         """Read a pid, which consists of a node, an ID, a serial number and a creation number."""
-        node, id_, serial = self.atom(), self.number(U32), self.number(U32)
-        return Pid(node, id_, serial, self.number(creation))
+        node, id_, serial = self.read_atom(), self.read_int(U32), self.read_int(U32)
+        return Pid(node, id_, serial, self.read_int(creation_layout))
 
     def read_closure(self) -> Opaque:
         """Read a closure as opaque bytes. Its leading size field includes the field itself."""
         start = self.at
-        size = self.number(U32)
+        size = self.read_int(U32)
         if size < U32.size:
             raise TermError("a function without a body")
         self.take(size - U32.size)
@@ -382,45 +386,45 @@ class TermReader:
     def read_external_fun(self) -> Opaque:
         """Read an external function (`fun Module:Name/Arity`) as opaque bytes."""
         start = self.at
-        self.atom()
-        self.atom()
-        if self.byte() != 97:
+        self.read_atom()
+        self.read_atom()
+        if self.read_byte() != 97:
             raise TermError("the function has no arity")
-        self.byte()
+        self.read_byte()
         return Opaque(b"q" + self.data[start : self.at])
 
 
 U8: Final = Layout(">B")
 Read = Callable[[TermReader, int], Term]
 KINDS: Final[dict[int, Read]] = {
-    67: lambda r, depth: r.record(depth),
-    70: lambda r, _: r.binary_float(),
+    67: lambda r, depth: r.read_record(depth),
+    70: lambda r, _: r.read_binary_float(),
     77: lambda r, _: r.read_bit_string(),
-    88: lambda r, _: r.pid(U32),
-    89: lambda r, _: r.port(U32, U32),
-    90: lambda r, _: r.read_reference(r.number(U16), U32),
-    97: lambda r, _: r.byte(),
-    98: lambda r, _: r.number(I32),
+    88: lambda r, _: r.read_pid(U32),
+    89: lambda r, _: r.read_port(U32, U32),
+    90: lambda r, _: r.read_reference(r.read_int(U16), U32),
+    97: lambda r, _: r.read_byte(),
+    98: lambda r, _: r.read_int(I32),
     99: lambda r, _: r.read_text_float(),
-    100: lambda r, _: r.decode_atom(r.take(r.number(U16)), "latin-1"),
-    102: lambda r, _: r.port(U32, U8),
-    103: lambda r, _: r.pid(U8),
-    104: lambda r, depth: tuple(r.read_terms(r.count(U8, 1), depth)),
-    105: lambda r, depth: tuple(r.read_terms(r.count(U32, 1), depth)),
+    100: lambda r, _: r.decode_atom(r.take(r.read_int(U16)), "latin-1"),
+    102: lambda r, _: r.read_port(U32, U8),
+    103: lambda r, _: r.read_pid(U8),
+    104: lambda r, depth: tuple(r.read_terms(r.read_length(U8, 1), depth)),
+    105: lambda r, depth: tuple(r.read_terms(r.read_length(U32, 1), depth)),
     106: lambda _r, _: [],
-    107: lambda r, _: list(r.take(r.number(U16))),
+    107: lambda r, _: list(r.take(r.read_int(U16))),
     108: lambda r, depth: r.read_list(depth),
-    109: lambda r, _: r.take(r.number(U32)),
-    110: lambda r, _: r.read_big_integer(r.byte()),
-    111: lambda r, _: r.read_big_integer(r.number(U32)),
+    109: lambda r, _: r.take(r.read_int(U32)),
+    110: lambda r, _: r.read_big_integer(r.read_byte()),
+    111: lambda r, _: r.read_big_integer(r.read_int(U32)),
     112: lambda r, _: r.read_closure(),
     113: lambda r, _: r.read_external_fun(),
-    114: lambda r, _: r.read_reference(r.number(U16), U8),
-    115: lambda r, _: r.decode_atom(r.take(r.byte()), "latin-1"),
+    114: lambda r, _: r.read_reference(r.read_int(U16), U8),
+    115: lambda r, _: r.decode_atom(r.take(r.read_byte()), "latin-1"),
     116: lambda r, depth: r.read_map(depth),
-    118: lambda r, _: r.decode_atom(r.take(r.number(U16))),
-    119: lambda r, _: r.decode_atom(r.take(r.byte())),
-    120: lambda r, _: r.port(U64, U32),
+    118: lambda r, _: r.decode_atom(r.take(r.read_int(U16))),
+    119: lambda r, _: r.decode_atom(r.take(r.read_byte())),
+    120: lambda r, _: r.read_port(U64, U32),
 }
 """The decoding function for each term tag."""
 

@@ -28,7 +28,7 @@ _SPECIFY_CERTIFICATE: Final = "with ?cert=FILE&key=FILE"
 def tls_required_error(node: str) -> PersistentError:
     """Return the error for a node that responded to an unencrypted connection with a TLS alert."""
     cause = f"{node} uses TLS distribution (-proto_dist inet_tls)"
-    return _error(cause, "use the scheme erlangs://, and specify its CA with ?cacert=FILE")
+    return _tls_error(cause, "use the scheme erlangs://, and specify its CA with ?cacert=FILE")
 
 
 def tls_handshake_error(node: str, error: ssl.SSLError) -> PersistentError:
@@ -36,21 +36,23 @@ def tls_handshake_error(node: str, error: ssl.SSLError) -> PersistentError:
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code in _HOST_MISMATCHES:
             cause = f"the TLS certificate of {node} is not valid for the host {host_of(node)}"
-            return _error(
+            return _tls_error(
                 cause, f"to verify only its CA, add {CHECK_HOSTNAME}=false to the address"
             )
         cause = f"the TLS certificate of {node} is not trusted ({error.verify_message})"
-        return _error(cause, "specify its CA with ?cacert=FILE")
+        return _tls_error(cause, "specify its CA with ?cacert=FILE")
     if error.reason == _CERTIFICATE_REQUIRED:
         cause = f"{node} requires a TLS client certificate"
-        return _error(cause, f"specify one {_SPECIFY_CERTIFICATE}")
+        return _tls_error(cause, f"specify one {_SPECIFY_CERTIFICATE}")
     alert = (error.reason or "unknown error").lower().replace("_", " ")
     if error.reason in _CERTIFICATE_REJECTED:
         cause = f"{node} rejected the TLS client certificate ({alert})"
-        return _error(cause, f"specify one that the node trusts {_SPECIFY_CERTIFICATE}")
+        return _tls_error(cause, f"specify one that the node trusts {_SPECIFY_CERTIFICATE}")
     cause = f"the TLS handshake with {node} failed ({alert})"
-    return _error(cause, f"if it requires a client certificate, specify one {_SPECIFY_CERTIFICATE}")
+    return _tls_error(
+        cause, f"if it requires a client certificate, specify one {_SPECIFY_CERTIFICATE}"
+    )
 
 
-def _error(cause: str, step: str) -> PersistentError:
-    return PersistentError(f"{cause}; {step}", "tls", cause)
+def _tls_error(cause: str, advice: str) -> PersistentError:
+    return PersistentError(f"{cause}; {advice}", "tls", cause)

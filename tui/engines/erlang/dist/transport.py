@@ -94,7 +94,7 @@ def parse_node_ports(text: str) -> dict[NodeId, int]:
 
 
 def build_transport(
-    scheme: str, nodes: Mapping[NodeId, int], options: Mapping[str, str]
+    scheme: str, node_ports: Mapping[NodeId, int], options: Mapping[str, str]
 ) -> Transport:
     """Build a `Transport` from the scheme, nodes and options of a cluster address. Raises
     ErlangError if an option is invalid.
@@ -104,7 +104,7 @@ def build_transport(
         raise ErlangError("port= must be the distribution port of the nodes, from 1 to 65535")
     uses_tls = scheme == TLS_SCHEME or not options.keys().isdisjoint((*TLS_FILES, CHECK_HOSTNAME))
     return Transport(
-        {str(node): port for node, port in nodes.items() if port},
+        {str(node): port for node, port in node_ports.items() if port},
         int(shared_port or 0),
         _tls_context(options) if uses_tls else None,
     )

@@ -20,17 +20,17 @@ from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
-from tui.engines.erlang.elixir.remote import Remote
+from tui.engines.erlang.elixir.remote import RpcClient
 from tui.engines.erlang.elixir.state_machines import IN_CALL, PostponedCallReader
 from tui.engines.erlang.readers.processes import (
-    Target,
+    ProcessRef,
     format_mfa,
     get_registered_name,
     parse_monitors,
     parse_property_list,
     resolve_initial_call,
 )
-from tui.engines.erlang.replies import as_pids, items
+from tui.engines.erlang.replies import as_list, as_pids
 from tui.engines.erlang.rpc.programs import DESCRIBED, MONITORS
 
 POSTPONED_MIN: Final = 10
@@ -52,7 +52,7 @@ class BlockedProcess(Struct, frozen=True):
     """Seconds between the first and the latest read that found the same work pending."""
     callers: tuple[Pid, ...] = ()
     """The sender of each call in the mailbox."""
-    monitored: tuple[Target, ...] = ()
+    monitored: tuple[ProcessRef, ...] = ()
     """The processes that the server monitors while it is in a call. One of them is the callee."""
     child: Pid | None = None
     """The child whose `init` the supervisor is waiting for."""
@@ -61,7 +61,7 @@ class BlockedProcess(Struct, frozen=True):
     """Number of calls that a state machine has postponed."""
 
     @property
-    def may_be_deliberate(self) -> bool:
+    def may_block_by_design(self) -> bool:
         """Whether so few calls are postponed that they could be, for example, idle consumers."""
         return 0 < self.postponed < POSTPONED_MIN
 
@@ -85,7 +85,7 @@ class BlockedProcessReader:
     single connection.
     """
 
-    def __init__(self, remote: Remote, clock: Callable[[], float]) -> None:
+    def __init__(self, remote: RpcClient, clock: Callable[[], float]) -> None:
         self.blocked: tuple[BlockedProcess, ...] = ()
         self.has_suspects = False
         """Whether the latest read found pending work, which only another read can evaluate."""
@@ -95,9 +95,9 @@ class BlockedProcessReader:
         self._pending: dict[Pid, tuple[object, float]] = {}
         """The identity of each server's pending work, and the time when it was first seen."""
 
-    async def read(self) -> None:
+    async def refresh(self) -> None:
         """Scan the node's processes, and update `blocked`."""
-        rows, machines = await self._remote.lists(SUSPECTS, 2)
+        rows, machines = await self._remote.eval_lists(SUSPECTS, 2)
         suspects = {suspect.process: suspect for suspect in _parse_blocked_candidates(rows)}
         calls = await self._read_queued_calls([*suspects])
         postponed = await self.machines.read(as_pids(machines))
@@ -118,7 +118,9 @@ class BlockedProcessReader:
         self._pending = {
             pid: previous[pid] if pid in unchanged else (work[pid], now) for pid in work
         }
-        labels = await self._read_labels([*unchanged, *filter(None, map(children.get, unchanged))])
+        labels = await self._read_names_and_labels(
+            [*unchanged, *filter(None, map(children.get, unchanged))]
+        )
         self.has_suspects = bool(work or self.machines.failures)
         self.blocked = tuple(
             BlockedProcess(
@@ -143,38 +145,38 @@ class BlockedProcessReader:
         """
         if not servers:
             return {}
-        short, mailboxes = await self._remote.lists(QUEUED_CALLS, 2, Servers=[*servers])
+        short, mailboxes = await self._remote.eval_lists(QUEUED_CALLS, 2, Servers=[*servers])
         return {
             process: tags
             for process, mailbox in zip(as_pids(short), mailboxes, strict=False)
             if process in servers
-            if (tags := [tag for tag in items(mailbox) if isinstance(tag, tuple) and tag])
+            if (tags := [tag for tag in as_list(mailbox) if isinstance(tag, tuple) and tag])
         }
 
     async def _read_newest_children(self, supervisors: list[Pid]) -> dict[Pid, Pid]:
         if not supervisors:
             return {}
-        (newest,) = await self._remote.lists(NEWEST_LINKS, 1, Some=[*supervisors])
+        (newest,) = await self._remote.eval_lists(NEWEST_LINKS, 1, Some=[*supervisors])
         return {
             supervisor: child
             for supervisor, child in zip(supervisors, newest, strict=False)
             if isinstance(child, Pid) and child.node == supervisor.node
         }
 
-    async def _read_monitor_targets(self, callers: list[Pid]) -> dict[Pid, tuple[Target, ...]]:
+    async def _read_monitor_targets(self, callers: list[Pid]) -> dict[Pid, tuple[ProcessRef, ...]]:
         if not callers:
             return {}
-        (monitors,) = await self._remote.lists(MONITORS, 1, Some=[*callers])
+        (monitors,) = await self._remote.eval_lists(MONITORS, 1, Some=[*callers])
         return {
-            caller: tuple(parse_monitors(items(entries)))
+            caller: tuple(parse_monitors(as_list(entries)))
             for caller, entries in zip(callers, monitors, strict=False)
         }
 
-    async def _read_labels(self, processes: list[Pid]) -> dict[Pid, tuple[str, str]]:
+    async def _read_names_and_labels(self, processes: list[Pid]) -> dict[Pid, tuple[str, str]]:
         """Return the registered name and the label of each process that is still alive."""
         if not processes:
             return {}
-        infos, initial_calls = await self._remote.lists(DESCRIBED, 2, Some=[*processes])
+        infos, initial_calls = await self._remote.eval_lists(DESCRIBED, 2, Some=[*processes])
         labels: dict[Pid, tuple[str, str]] = {}
         for process, info, initial_call in zip(processes, infos, initial_calls, strict=False):
             if isinstance(info, list):

@@ -19,7 +19,7 @@ from cluster.values.observed import NOT_REPORTED, GroupView
 from tui.engines.erlang.dist.handshake import StuckError
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.programs import HORDE_STATUSES
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError, field
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError, map_field
 from tui.engines.erlang.readers.libraries import (
     BACKOFF_INITIAL_S,
     MEMBERS_MAX,
@@ -29,7 +29,7 @@ from tui.engines.erlang.readers.libraries import (
 )
 from tui.engines.erlang.replies import strip_elixir_prefix
 from tui.engines.erlang.rpc import calls
-from tui.engines.erlang.rpc.calls import CallAnswer
+from tui.engines.erlang.rpc.calls import CallResult
 
 INSTANCES_MAX: Final = 32
 """Maximum number of registries and supervisors that are read on one node."""
@@ -65,14 +65,14 @@ class HordeState(Struct, frozen=True):
     responds: bool = True
 
     @property
-    def kind(self) -> str:
+    def type_label(self) -> str:
         return "Horde registry" if self.is_registry else "Horde supervisor"
 
     @property
     def label(self) -> str:
         return strip_elixir_prefix(self.name)
 
-    def nodes(self, status: str = "") -> frozenset[NodeId]:
+    def member_nodes(self, status: str = "") -> frozenset[NodeId]:
         """Return the nodes of all members, or of the members that have the given status."""
         members = self.members or {}
         return frozenset(member.node for member in members if status in ("", members[member]))
@@ -91,9 +91,12 @@ class HordeState(Struct, frozen=True):
 
         A member that isn't in `reachable` counts as unavailable, because Horde doesn't use it.
         """
-        live = self.nodes(ALIVE) & reachable
+        live = self.member_nodes(ALIVE) & reachable
         return GroupView(
-            self.kind, self.label, tuple(sorted(live)), tuple(sorted(self.nodes() - live))
+            self.type_label,
+            self.label,
+            tuple(sorted(live)),
+            tuple(sorted(self.member_nodes() - live)),
         )
 
 
@@ -102,7 +105,7 @@ def possible_horde_names(registered: Set[str]) -> list[Atom]:
     return [Atom(name) for name in sorted(registered) if f"{name}.Crdt" in registered]
 
 
-async def find_instances(remote: Remote, node: NodeId, registered: Set[str]) -> list[HordeState]:
+async def find_hordes(remote: RpcClient, node: NodeId, registered: Set[str]) -> list[HordeState]:
     """Return the Horde registries and supervisors among the registered names. The returned states
     don't include member lists.
     """
@@ -123,7 +126,7 @@ class HordeReader:
     as that Horde process lives.
     """
 
-    def __init__(self, remote: Remote, state: HordeState, clock: Callable[[], float]) -> None:
+    def __init__(self, remote: RpcClient, state: HordeState, clock: Callable[[], float]) -> None:
         self.state = state
         self._remote = remote
         self._clock = clock
@@ -131,7 +134,7 @@ class HordeReader:
         self._retry_at = 0.0
         self._queue_at_timeout = 0
 
-    async def read(self) -> None:
+    async def refresh(self) -> None:
         """Update `state`. Raises UnreadableError if the members can't be read."""
         if self.state.responds or await self._may_retry():
             await self._read_server_state()
@@ -141,9 +144,11 @@ class HordeReader:
             raise UnreadableError(UNEXPECTED)
 
     async def _may_retry(self) -> bool:
-        return self._clock() >= self._retry_at or await self._queue() < self._queue_at_timeout
+        return (
+            self._clock() >= self._retry_at or await self._mailbox_length() < self._queue_at_timeout
+        )
 
-    async def _queue(self) -> int:
+    async def _mailbox_length(self) -> int:
         item = Atom("message_queue_len")
         match await self._remote.call("erlang", "process_info", self.state.process, item):
             case (_, int(length)):
@@ -157,23 +162,23 @@ class HordeReader:
         if not state.is_registry:
             requests.append(calls.horde_child_count_call(state.name))
         responses = await asyncio.gather(
-            *map(self._remote.request, requests), return_exceptions=True
+            *map(self._remote.send_call, requests), return_exceptions=True
         )
         for response in responses:
             if isinstance(response, BaseException) and not isinstance(response, StuckError):
                 raise response
         usable = [response for response in responses if not isinstance(response, BaseException)]
-        members = _parse_members(usable[0]) if len(usable) == len(requests) else None
+        members = _parse_member_statuses(usable[0]) if len(usable) == len(requests) else None
         if members is None and self._clock() - started >= TIMED_OUT_S:
             self._backoff_s = 2 * self._backoff_s or BACKOFF_INITIAL_S
             self._retry_at = self._clock() + self._backoff_s
             self.state = replace(state, members=None, responds=False)
-            self._queue_at_timeout = await self._queue()
+            self._queue_at_timeout = await self._mailbox_length()
             return
         self._backoff_s = 0.0
         state = replace(state, members=members, responds=True)
         if members is not None and not state.is_registry:
-            active = field(usable[1], "active")
+            active = map_field(usable[1], "active")
             state = replace(state, children=active if isinstance(active, int) else NOT_REPORTED)
             try:
                 state = await self._with_member_statuses(state, members)
@@ -187,24 +192,26 @@ class HordeReader:
     ) -> HordeState:
         results = await self._remote.evaluate(HORDE_STATUSES, Server=state.process)
         fields = results[0] if results else None
-        info = field(fields, "members_info")
+        info = map_field(fields, "members_info")
         if not isinstance(info, Map):
             raise UnreadableError(UNEXPECTED)
-        statuses = {_parse_member(key): str(field(value, "status")) for key, value in info.pairs}
+        statuses = {
+            _parse_member(key): str(map_field(value, "status")) for key, value in info.pairs
+        }
         return replace(
             state,
             members={member: statuses[member] for member in members if member in statuses},
-            needs_quorum=field(fields, "distribution_strategy") == QUORUM_STRATEGY,
+            needs_quorum=map_field(fields, "distribution_strategy") == QUORUM_STRATEGY,
         )
 
 
-def _parse_member(term: CallAnswer) -> HordeMember | None:
+def _parse_member(term: CallResult) -> HordeMember | None:
     if isinstance(term, tuple) and len(term) == 2 and all(isinstance(part, Atom) for part in term):
         return HordeMember(str(term[0]), NodeId(str(term[1])))
     return None
 
 
-def _parse_members(response: CallAnswer) -> dict[HordeMember, str] | None:
+def _parse_member_statuses(response: CallResult) -> dict[HordeMember, str] | None:
     """Parse Horde's `[{Name, Node}, ...]`, or return None if the list is malformed."""
     if not isinstance(response, list):
         return None

@@ -17,10 +17,10 @@ from tui.engines.erlang.elixir.health.checker import ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.names import RegistryNames
 from tui.engines.erlang.elixir.node import NAMES_TOPIC, ApplicationReader
-from tui.engines.erlang.elixir.remote import Remote
+from tui.engines.erlang.elixir.remote import RpcClient
 from tui.engines.erlang.elixir.state import ApplicationState
 from tui.engines.erlang.health.checker import READY_US
-from tui.engines.erlang.health.skipped_checks import find_unknowns, merge_skipped_checks
+from tui.engines.erlang.health.skipped_checks import find_unsupported_checks, merge_skipped_checks
 from tui.engines.erlang.mesh import ConnectedNodes
 from tui.engines.erlang.readers.libraries import (
     ASKED_MAX,
@@ -72,7 +72,7 @@ class ApplicationMonitor:
         if self._connections and connections != self._connections:
             self._urgent_until = self._clock() + URGENT_S
         self._connections = connections
-        self._collect_callee_names()
+        self._collect_awaited_server_names()
         for node in self._nodes.values():
             node.reader.trackers = node.member.responses.libraries.trackers
         deadline = self._clock() + wait_s
@@ -90,7 +90,10 @@ class ApplicationMonitor:
                 await asyncio.wait(tasks, timeout=max(0.0, deadline - self._clock()))
         for node in self._nodes.values():
             reader, answers = node.reader, node.member.responses
-            hordes = (_summarize(horde, reader.names.get(horde.label)) for horde in reader.hordes)
+            hordes = (
+                _summarize_horde(horde, reader.names.get(horde.label))
+                for horde in reader.horde_states
+            )
             answers.libraries = replace(
                 answers.libraries,
                 hordes=tuple(hordes),
@@ -98,7 +101,7 @@ class ApplicationMonitor:
                 pubsubs=tuple(reader.pubsubs),
             )
 
-    def _collect_callee_names(self) -> None:
+    def _collect_awaited_server_names(self) -> None:
         """Collect the registered names that blocked servers on any node are calling. Pass each name
         to the reader for the node that hosts it.
         """
@@ -118,22 +121,22 @@ class ApplicationMonitor:
                 await self._nodes.pop(name).reader.close()
         for name in current.keys() - self._nodes.keys():
             member = current[name]
-            reader = ApplicationReader(name, Remote(member.call), self._clock)
+            reader = ApplicationReader(name, RpcClient(member.call), self._clock)
             self._nodes[name] = _MonitoredNode(member, member.connection, reader)
 
     async def close(self) -> None:
         await self._sync_readers([])
 
-    def with_application_state(self, poll: Poll, reported: Set[NodeId]) -> Poll:
+    def with_application_state(self, poll: Poll, reported_nodes: Set[NodeId]) -> Poll:
         """Return a copy of `poll` that also contains the application's state and findings.
 
-        `reported` contains the nodes that `poll` already reports when they are absent.
+        `reported_nodes` contains the nodes that `poll` already reports when they are absent.
         """
         states = {name: _application_state_of(node, poll.at) for name, node in self._nodes.items()}
-        findings, self._is_confirming = self._checker.check(states, reported, poll.at)
+        findings, self._is_confirming = self._checker.check(states, reported_nodes, poll.at)
         is_pending = self._is_confirming or any(
             node.reader.is_first_read_running
-            or (node.reader.is_timing_blocked_server and not states[name].is_changing)
+            or (node.reader.suspects_blocked_server and not states[name].is_changing)
             for name, node in self._nodes.items()
         )
         return replace(
@@ -141,7 +144,7 @@ class ApplicationMonitor:
             rows={name: self._with_application_details(row) for name, row in poll.rows.items()},
             findings=tuple(sorted((*poll.findings, *findings), key=lambda entry: not entry.alarm)),
             unsettled=poll.unsettled or is_pending,
-            pending=(*poll.pending, *self._checker.pending),
+            pending=(*poll.pending, *self._checker.pending_findings),
             measuring=poll.measuring or is_pending,
             named_processes=self._named_processes(),
             skipped_checks=(*poll.skipped_checks, *self._skipped_checks()),
@@ -153,11 +156,13 @@ class ApplicationMonitor:
         node = self._nodes[row.name]
         reader, reachable = node.reader, node.connected_nodes.nodes | {row.name}
         hordes = [
-            horde.group_view(reachable) for horde in reader.hordes if horde.members is not None
+            horde.group_view(reachable)
+            for horde in reader.horde_states
+            if horde.members is not None
         ]
         return replace(
             row,
-            groups=(*hordes, *pubsub.group_views(reader.pubsubs)),
+            groups=(*hordes, *pubsub.shard_memberships(reader.pubsubs)),
             rings=reader.rings.layouts,
             traffic=reader.traffic,
             traffic_at=reader.traffic_at,
@@ -173,14 +178,16 @@ class ApplicationMonitor:
     def _skipped_checks(self) -> tuple[SkippedCheck, ...]:
         return merge_skipped_checks(
             {
-                name: dict((*find_unknowns(node.member.responses), *node.reader.skipped_checks()))
+                name: dict(
+                    (*find_unsupported_checks(node.member.responses), *node.reader.skipped_checks())
+                )
                 for name, node in self._nodes.items()
                 if not node.reader.is_stopping
             }
         )
 
 
-def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
+def _application_state_of(node: _MonitoredNode, now: int) -> ApplicationState:
     reader, answers = node.reader, node.member.responses
     return ApplicationState(
         connected=node.connected_nodes.nodes,
@@ -188,9 +195,9 @@ def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
         connects_all=node.connected_nodes.connects_all,
         applications=frozenset(answers.applications),
         is_changing=reader.is_stopping or bool(answers.application_states.starting),
-        is_new=at - answers.started_at < READY_US,
+        is_new=now - answers.started_at < READY_US,
         registered=reader.registered,
-        hordes={horde.label: horde for horde in reader.hordes},
+        hordes={horde.label: horde for horde in reader.horde_states},
         names=reader.names,
         pubsubs=reader.pubsubs,
         rings=reader.rings.layouts,
@@ -204,14 +211,14 @@ def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
     )
 
 
-def _summarize(horde: HordeState, names: RegistryNames | None) -> Horde:
+def _summarize_horde(horde: HordeState, names: RegistryNames | None) -> Horde:
     summary = ClusterNames()
     if names is not None:
         first = tuple(process.name for process in names.local[:ASKED_MAX])
         summary = ClusterNames(names.total, UNKNOWN if names.skipped else len(names.local), first)
     return Horde(
         horde.name,
-        None if horde.members is None else tuple(sorted(horde.nodes())),
+        None if horde.members is None else tuple(sorted(horde.member_nodes())),
         summary if horde.is_registry else None,
         horde.children,
         horde.responds,

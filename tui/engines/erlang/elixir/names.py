@@ -15,11 +15,11 @@ from cluster.values.members import NodeId
 from cluster.values.observed import NOT_REPORTED, NamedProcess
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, Pid
 from tui.engines.erlang.elixir.horde import HordeState
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient
 from tui.engines.erlang.elixir.syntax import format_name, format_pid
 from tui.engines.erlang.replies import as_pids
 from tui.engines.erlang.rpc import calls
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall
 
 NAMES_MAX: Final = 20_000
 """Maximum size of a registry whose names are listed. A larger registry is only counted."""
@@ -37,7 +37,7 @@ class RegistryNames(Struct, frozen=True):
 
 
 async def read_registry_names(
-    remote: Remote, node: NodeId, hordes: Iterable[HordeState]
+    remote: RpcClient, node: NodeId, hordes: Iterable[HordeState]
 ) -> dict[str, RegistryNames]:
     """Return the process names that are registered in `global` and in each Horde registry, keyed by
     the registry's label.
@@ -58,10 +58,12 @@ async def read_registry_names(
         if horde.is_registry
     }
     totals = await remote.send_calls([count for count, _ in queries.values()])
-    registries = {label: _counted(total) for label, total in zip(queries, totals, strict=True)}
+    registries = {
+        label: _parse_name_count(total) for label, total in zip(queries, totals, strict=True)
+    }
     listed = [label for label, names in registries.items() if names.total and not names.skipped]
     responses = await remote.send_calls([queries[label][1] for label in listed])
-    supervisors = await _read_supervisors(remote, hordes) if listed else {}
+    supervisors = await _read_supervisor_by_child(remote, hordes) if listed else {}
     for label, response in zip(listed, responses, strict=True):
         total = registries[label].total
         try:
@@ -72,13 +74,13 @@ async def read_registry_names(
     return registries
 
 
-def _counted(total: CallAnswer) -> RegistryNames:
+def _parse_name_count(total: CallResult) -> RegistryNames:
     if not isinstance(total, int):
         return RegistryNames(skipped=UNEXPECTED)
     return RegistryNames(total, skipped=f"it has over {NAMES_MAX:,} names" * (total > NAMES_MAX))
 
 
-async def _read_supervisors(remote: Remote, hordes: list[HordeState]) -> dict[Pid, str]:
+async def _read_supervisor_by_child(remote: RpcClient, hordes: list[HordeState]) -> dict[Pid, str]:
     """Return a mapping from each local child process to the label of its Horde supervisor.
 
     The children are found by reading each supervisor's links, which doesn't block the supervisor.
@@ -88,7 +90,7 @@ async def _read_supervisors(remote: Remote, hordes: list[HordeState]) -> dict[Pi
         if horde.is_registry or not 0 <= horde.children <= NAMES_MAX:
             continue
         name = Atom(f"{horde.name}{calls.LOCAL_SUPERVISOR_SUFFIX}"[:ATOM_MAX])
-        process = await remote.request(calls.whereis(name))
+        process = await remote.send_call(calls.whereis(name))
         if isinstance(process, Pid) and process.node == horde.process.node:
             links = await remote.call("erlang", "process_info", process, Atom("links"))
             if isinstance(links, tuple) and links:
@@ -97,7 +99,7 @@ async def _read_supervisors(remote: Remote, hordes: list[HordeState]) -> dict[Pi
 
 
 def _parse_named_processes(
-    response: CallAnswer, registry: str, node: NodeId, supervisors: Mapping[Pid, str]
+    response: CallResult, registry: str, node: NodeId, supervisors: Mapping[Pid, str]
 ) -> Iterator[NamedProcess]:
     """Parse a response of the form `[{Name, Pid | Node}, ...]`, and yield the entries that belong
     to `node`.

@@ -22,16 +22,16 @@ from tui.engines.erlang.elixir import horde
 from tui.engines.erlang.elixir.blocked import BlockedProcessReader
 from tui.engines.erlang.elixir.horde import HordeReader, HordeState
 from tui.engines.erlang.elixir.names import NAMES_MAX, RegistryNames, read_registry_names
-from tui.engines.erlang.elixir.presence import Presences, read_presences, rows_to_scan
+from tui.engines.erlang.elixir.presence import Presences, count_rows_to_scan, read_presences
 from tui.engines.erlang.elixir.programs import INVENTORY
 from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
 from tui.engines.erlang.elixir.rings import RingReader
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.elixir.traffic import read_traffic
 from tui.engines.erlang.readers.libraries import Tracker
 from tui.engines.erlang.readers.processes import CALL_S
-from tui.engines.erlang.replies import SubjectAndReason, atoms
+from tui.engines.erlang.replies import SubjectAndReason, as_atoms
 from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
 from tui.view.format import counted
 
@@ -82,7 +82,7 @@ class ApplicationReader:
     connection.
     """
 
-    def __init__(self, node: NodeId, remote: Remote, clock: Callable[[], float]) -> None:
+    def __init__(self, node: NodeId, remote: RpcClient, clock: Callable[[], float]) -> None:
         self.is_stopping = False
         """Whether the node is shutting down."""
         self.names: dict[str, RegistryNames] = {}
@@ -109,12 +109,12 @@ class ApplicationReader:
         """The reads, by the subject that completes "Could not check ..."."""
 
     @property
-    def hordes(self) -> list[HordeState]:
+    def horde_states(self) -> list[HordeState]:
         return [reader.state for reader in self._hordes.values()]
 
-    def has_read(self, topic: str) -> bool:
+    def has_read(self, job_name: str) -> bool:
         """Return whether at least one read of a topic has ended, even if it failed."""
-        return topic in self._jobs and self._jobs[topic].completed > 0
+        return job_name in self._jobs and self._jobs[job_name].completed > 0
 
     @property
     def is_first_read_running(self) -> bool:
@@ -125,12 +125,12 @@ class ApplicationReader:
         return scan is not None and scan.completed < FIRST_SCANS and self.servers.has_suspects
 
     @property
-    def is_timing_blocked_server(self) -> bool:
+    def suspects_blocked_server(self) -> bool:
         """Whether a server is blocked, but not yet for long enough to be reported."""
         return any(server.blocked_s < CALL_S for server in self.servers.blocked) or any(
             not job.task.done() and self._clock() - job.started_at > SLOW_S and not job.failure
-            for horde_state in self.hordes
-            if (job := self._jobs.get(_members_topic(horde_state)))
+            for horde_state in self.horde_states
+            if (job := self._jobs.get(_members_job_name(horde_state)))
         )
 
     def skipped_checks(self) -> Iterator[SubjectAndReason]:
@@ -149,7 +149,7 @@ class ApplicationReader:
         for machine, reason in self.servers.machines.skipped.items():
             yield f"the state machine {format_pid(machine)} for postponed calls", reason
         for server in self.servers.blocked:
-            if server.may_be_deliberate and server.blocked_s >= CALL_S:
+            if server.may_block_by_design and server.blocked_s >= CALL_S:
                 calls = f"{counted(server.postponed, 'call')} for over {CALL_S:.0f} s"
                 yield f"`{server.label}`", f"it has postponed {calls}, which can be deliberate"
         if len(horde.possible_horde_names(self.registered)) > horde.INSTANCES_MAX:
@@ -163,27 +163,29 @@ class ApplicationReader:
         name_count = sum(min(names.total, NAMES_MAX) for names in self.names.values())
         names_s = name_count / NAMES_PER_S / (URGENT_SPEEDUP if urgent else 1)
         scan_s = max(SCAN_EVERY_S, process_count / PROCESSES_PER_S)
-        if self.is_timing_blocked_server or self.is_first_read_running:
+        if self.suspects_blocked_server or self.is_first_read_running:
             scan_s /= URGENT_SPEEDUP
         inventory_s = URGENT_SCAN_EVERY_S if urgent else SCAN_EVERY_S
         reads: list[tuple[str, float, Callable[[], Awaitable[None]]]] = [
-            (INVENTORY_TOPIC, inventory_s, self._read_inventory),
+            (INVENTORY_TOPIC, inventory_s, self._discover_libraries),
             (TRAFFIC_TOPIC, TRAFFIC_EVERY_S, lambda: self._read_traffic(peers)),
             (BLOCKED_TOPIC, scan_s, lambda: self._read_blocked_processes(process_count)),
         ]
         if self.has_read(INVENTORY_TOPIC):
-            reads += [(_members_topic(h.state), state_s, h.read) for h in self._hordes.values()]
             reads += [
-                (NAMES_TOPIC, max(state_s, names_s), self._read_names),
+                (_members_job_name(h.state), state_s, h.refresh) for h in self._hordes.values()
+            ]
+            reads += [
+                (NAMES_TOPIC, max(state_s, names_s), self._read_process_names),
                 (PUBSUB_TOPIC, state_s, self._read_pubsubs),
-                (RINGS_TOPIC, state_s, lambda: self.rings.read(self._tables)),
+                (RINGS_TOPIC, state_s, lambda: self.rings.refresh(self._tables)),
             ]
         if peers and (self.trackers or PRESENCES_TOPIC in self._jobs):
-            rows_s = rows_to_scan(self.trackers, len(peers) + 1) / PRESENCE_ROWS_PER_S
+            rows_s = count_rows_to_scan(self.trackers, len(peers) + 1) / PRESENCE_ROWS_PER_S
             every_s = max(state_s, rows_s / (URGENT_SPEEDUP if urgent else 1))
             reads.append((PRESENCES_TOPIC, every_s, lambda: self._read_presences(peers)))
         if self.called_names or self.callees:
-            reads.append((CALLEES_TOPIC, scan_s, self._read_callee_pids))
+            reads.append((CALLEES_TOPIC, scan_s, self._resolve_called_names))
         return [task for read in reads if (task := self._start_if_due(*read))]
 
     async def close(self) -> None:
@@ -193,19 +195,23 @@ class ApplicationReader:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _start_if_due(
-        self, topic: str, every_s: float, read: Callable[[], Awaitable[None]]
+        self, job_name: str, every_s: float, read: Callable[[], Awaitable[None]]
     ) -> asyncio.Task[None] | None:
-        job, now = self._jobs.get(topic), self._clock()
+        job, now = self._jobs.get(job_name), self._clock()
         if job is not None:
             if not job.task.done() or now < job.started_at + every_s:
                 return None
             job.task.result()
-        task = asyncio.create_task(self._run(topic, read), name=f"{topic} of {self._node}")
-        self._jobs[topic] = _Job(task, now, job.completed, job.failure) if job else _Job(task, now)
+        task = asyncio.create_task(
+            self._run_read_job(job_name, read), name=f"{job_name} of {self._node}"
+        )
+        self._jobs[job_name] = (
+            _Job(task, now, job.completed, job.failure) if job else _Job(task, now)
+        )
         return task
 
-    async def _run(self, topic: str, read: Callable[[], Awaitable[None]]) -> None:
-        job = self._jobs[topic]
+    async def _run_read_job(self, job_name: str, read: Callable[[], Awaitable[None]]) -> None:
+        job = self._jobs[job_name]
         try:
             await read()
             job.failure = ""
@@ -217,14 +223,14 @@ class ApplicationReader:
             job.failure = NO_RESPONSE
         job.completed += 1
 
-    async def _read_inventory(self) -> None:
+    async def _discover_libraries(self) -> None:
         results = await self._remote.evaluate(INVENTORY)
         if len(results) != 3 or not all(isinstance(result, list) for result in results[1:]):
             raise UnreadableError(UNEXPECTED)
         status, names, tables = results
         self.is_stopping = isinstance(status, tuple) and status[:1] == ("stopping",)
-        self.registered, self._tables = frozenset(atoms(names)), frozenset(atoms(tables))
-        instances = await horde.find_instances(self._remote, self._node, self.registered)
+        self.registered, self._tables = frozenset(as_atoms(names)), frozenset(as_atoms(tables))
+        instances = await horde.find_hordes(self._remote, self._node, self.registered)
         previous = self._hordes
         self._hordes = {
             state.process: previous.get(state.process)
@@ -232,7 +238,7 @@ class ApplicationReader:
             for state in instances
         }
         for process in previous.keys() - self._hordes.keys():
-            if job := self._jobs.pop(_members_topic(previous[process].state), None):
+            if job := self._jobs.pop(_members_job_name(previous[process].state), None):
                 job.task.cancel()
 
     async def _read_traffic(self, peers: frozenset[NodeId]) -> None:
@@ -243,19 +249,19 @@ class ApplicationReader:
         try:
             if process_count > PROCESSES_MAX:
                 raise UnreadableError(f"the node has over {PROCESSES_MAX:,} processes")
-            await self.servers.read()
+            await self.servers.refresh()
         except (UnreadableError, ErlangError):
             self.servers = BlockedProcessReader(self._remote, self._clock)
             raise
 
-    async def _read_callee_pids(self) -> None:
+    async def _resolve_called_names(self) -> None:
         names = sorted(self.called_names)
         processes = await self._remote.send_calls([whereis(name) for name in names])
         pairs = zip(names, processes, strict=True)
         self.callees = {str(name): process for name, process in pairs if isinstance(process, Pid)}
 
-    async def _read_names(self) -> None:
-        self.names = await read_registry_names(self._remote, self._node, self.hordes)
+    async def _read_process_names(self) -> None:
+        self.names = await read_registry_names(self._remote, self._node, self.horde_states)
 
     async def _read_pubsubs(self) -> None:
         has_pubsub = PUBSUB_SCOPE in self.registered
@@ -266,5 +272,5 @@ class ApplicationReader:
         self.presences = Presences(copies, self._clock())
 
 
-def _members_topic(state: HordeState) -> str:
+def _members_job_name(state: HordeState) -> str:
     return f"the members of {state.label}"

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import PRESENCE_DIGESTS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
 from tui.engines.erlang.readers.libraries import UNKNOWN, Tracker
 from tui.engines.erlang.replies import as_integer, strip_elixir_prefix
 
@@ -47,17 +47,17 @@ class StaleCopy(NamedTuple):
     copy: PresenceCopy
 
 
-def rows_to_scan(trackers: Iterable[Tracker], node_count: int) -> int:
+def count_rows_to_scan(trackers: Iterable[Tracker], node_count: int) -> int:
     return node_count * sum(tracker.presences for tracker in trackers)
 
 
 async def read_presences(
-    remote: Remote, trackers: Sequence[Tracker], origins: Sequence[NodeId]
+    remote: RpcClient, trackers: Sequence[Tracker], origins: Sequence[NodeId]
 ) -> dict[tuple[str, NodeId], PresenceCopy]:
     """Summarize the presences of each origin in each tracker. Raises UnreadableError."""
     if any(tracker.presences == UNKNOWN for tracker in trackers):
         raise UnreadableError("they could not be counted")
-    if rows_to_scan(trackers, len(origins)) > ROWS_MAX:
+    if count_rows_to_scan(trackers, len(origins)) > ROWS_MAX:
         raise UnreadableError("there are too many")
     copies, anything, clock = {}, Atom("_"), Atom("$1")
     for tracker in trackers:
@@ -67,7 +67,7 @@ async def read_presences(
             [((anything, anything, ((Atom(origin), anything), clock)), [], [clock])]
             for origin, _ in scans
         ]
-        totals, digests = await remote.lists(
+        totals, digests = await remote.eval_lists(
             PRESENCE_DIGESTS, 2, Some=[table for _, table in scans], Selections=selections
         )
         if not len(totals) == len(digests) == len(scans):
@@ -89,12 +89,12 @@ class StaleCopyTracker:
         self._differing: dict[StaleCopy, tuple[float, bool]] = {}
         """The time since which each copy has differed, and whether it did so from the start."""
 
-    def update(
-        self, nodes: Mapping[NodeId, Presences], pairs: Iterable[tuple[NodeId, NodeId]]
+    def find_stale_copies(
+        self, nodes: Mapping[NodeId, Presences], links: Iterable[tuple[NodeId, NodeId]]
     ) -> list[StaleCopy]:
         """Compare the given pairs of an origin and a holder, and return the stale copies."""
         compared, differing, stale = set(), {}, []
-        for origin, holder in pairs:
+        for origin, holder in links:
             times = nodes[origin].read_at, nodes[holder].read_at
             for (tracker, node), original in nodes[origin].copies.items():
                 copy = nodes[holder].copies.get((tracker, origin)) if node == origin else None

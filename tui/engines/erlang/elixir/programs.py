@@ -13,12 +13,12 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
+    info_values_expr,
     length_expr,
     literal,
     map_expr,
-    process_values,
-    repeated,
-    selected,
+    repeat_expr,
+    select_expr,
     take_expr,
     tuple_elements_expr,
     variable,
@@ -38,36 +38,39 @@ MACHINES_MAX: Final = 16
 _ANY, _FIRST, _SECOND, _ROW = Atom("_"), Atom("$1"), Atom("$2"), Atom("$_")
 
 
-def _info_of_each_expr(name: str, items: Constant) -> Term:
-    """Return an expression for `process_info(Pid, items)` of each pid in the list variable `name`."""
-    arguments = call("lists", "duplicate", length_expr(name), literal(items))
-    return map_expr("erlang", "process_info", variable(name), arguments)
+def _process_infos_expr(pids_var: str, items: Constant) -> Term:
+    """Return an expression for `process_info(Pid, items)` of each pid in the list variable `pids_var`."""
+    arguments = call("lists", "duplicate", length_expr(pids_var), literal(items))
+    return map_expr("erlang", "process_info", variable(pids_var), arguments)
 
 
-def _values_expr(pairs: Term, key: Constant) -> Term:
+def _key_values_expr(pairs: Term, key: Constant) -> Term:
     """Return an expression for the values that `key` has in a list of `{Key, Value}` tuples."""
-    return selected(pairs, [((key, _FIRST), [], [_FIRST])])
+    return select_expr(pairs, [((key, _FIRST), [], [_FIRST])])
 
 
 INVENTORY: Final = build_program(
     (
         ("Status", call("init", "get_status")),
         ("Names", call("erlang", "registered")),
-        ("Tables", selected(call("ets", "all"), [(_FIRST, [(Atom("is_atom"), _FIRST)], [_ROW])])),
+        (
+            "Tables",
+            select_expr(call("ets", "all"), [(_FIRST, [(Atom("is_atom"), _FIRST)], [_ROW])]),
+        ),
     ),
     ("Status", "Names", "Tables"),
 )
 """A program that returns whether the node is stopping, its registered names and its named tables."""
 INIT_STATUS: Final = build_program((("Status", call("init", "get_status")),), ("Status",))
 """A program that returns whether the node is starting, has started or is stopping."""
-_SEND_COUNTERS: Final = repeated([Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")])
+_SEND_COUNTERS: Final = repeat_expr([Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")])
 TRAFFIC: Final = build_program(
     (
         ("All", call("erlang", "system_info", literal(Atom("dist_ctrl")))),
         ("Total", length_expr("All")),
         (
             "Some",
-            selected(variable("All"), [((_ANY, _FIRST), [(Atom("is_port"), _FIRST)], [_ROW])]),
+            select_expr(variable("All"), [((_ANY, _FIRST), [(Atom("is_port"), _FIRST)], [_ROW])]),
         ),
         ("Count", length_expr("Some")),
         ("Peers", tuple_elements_expr(1, "Some")),
@@ -79,8 +82,8 @@ TRAFFIC: Final = build_program(
 RING_DIGESTS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Rings", map_expr("ets", "lookup", variable("Some"), repeated(Atom("ring")))),
-        ("Digests", map_expr("erlang", "phash2", variable("Rings"), repeated(2**32))),
+        ("Rings", map_expr("ets", "lookup", variable("Some"), repeat_expr(Atom("ring")))),
+        ("Digests", map_expr("erlang", "phash2", variable("Rings"), repeat_expr(2**32))),
         ("Sizes", map_expr("erlang", "external_size", variable("Rings"))),
     ),
     ("Digests", "Sizes"),
@@ -92,7 +95,7 @@ PRESENCE_DIGESTS: Final = build_program(
         ("Clocks", map_expr("ets", "select", variable("Some"), variable("Selections"))),
         ("Totals", map_expr("erlang", "length", variable("Clocks"))),
         ("Sorted", map_expr("lists", "sort", variable("Clocks"))),
-        ("Digests", map_expr("erlang", "phash2", variable("Sorted"), repeated(2**32))),
+        ("Digests", map_expr("erlang", "phash2", variable("Sorted"), repeat_expr(2**32))),
     ),
     ("Totals", "Digests"),
 )
@@ -158,41 +161,46 @@ _CALLBACK_MODULE: Final[Constant] = [
 ]
 
 
-def _most_monitored_expr(name: str, count: int) -> Term:
-    """Return an expression for the monitored processes in the list variable `name`, starting with
+def _most_monitored_expr(pids_var: str, limit: int) -> Term:
+    """Return an expression for the monitored processes in the list variable `pids_var`, starting with
     the one that has the most monitors.
     """
-    watched = call("lists", "zip", _info_of_each_expr(name, Atom("monitored_by")), variable(name))
-    ranked = call("lists", "reverse", call("lists", "sort", selected(watched, _MONITOR_COUNT)))
-    return selected(take_expr(ranked, count), [((_ANY, _FIRST), [], [_FIRST])])
+    watched = call(
+        "lists", "zip", _process_infos_expr(pids_var, Atom("monitored_by")), variable(pids_var)
+    )
+    ranked = call("lists", "reverse", call("lists", "sort", select_expr(watched, _MONITOR_COUNT)))
+    return select_expr(take_expr(ranked, limit), [((_ANY, _FIRST), [], [_FIRST])])
 
 
-def _state_machines_expr(name: str) -> Term:
-    """Return an expression for the processes in the list variable `name` whose callback module is
+def _only_gen_statems_expr(pids_var: str) -> Term:
+    """Return an expression for the processes in the list variable `pids_var` whose callback module is
     that of a `gen_statem`.
     """
-    initial_calls = map_expr("proc_lib", "translate_initial_call", variable(name))
-    modules = selected(initial_calls, _CALLBACK_MODULE)
-    functions = call("lists", "duplicate", length_expr(name), literal(Atom("callback_mode")))
-    arities = call("lists", "duplicate", length_expr(name), literal(0))
+    initial_calls = map_expr("proc_lib", "translate_initial_call", variable(pids_var))
+    modules = select_expr(initial_calls, _CALLBACK_MODULE)
+    functions = call("lists", "duplicate", length_expr(pids_var), literal(Atom("callback_mode")))
+    arities = call("lists", "duplicate", length_expr(pids_var), literal(0))
     flags = map_expr("erlang", "function_exported", modules, functions, arities)
-    return _values_expr(call("lists", "zip", flags, variable(name)), Atom("true"))
+    return _key_values_expr(call("lists", "zip", flags, variable(pids_var)), Atom("true"))
 
 
-_CURRENT_FUNCTIONS: Final = process_values("current_function")
-_KNOWN_SERVERS: Final = selected(variable("Rows"), _IS_SERVER)
-_POSSIBLE_SERVERS: Final = selected(variable("Rows"), _MAY_BE_SERVER)
+_CURRENT_FUNCTIONS: Final = info_values_expr("current_function")
+_KNOWN_SERVERS: Final = select_expr(variable("Rows"), _IS_SERVER)
+_POSSIBLE_SERVERS: Final = select_expr(variable("Rows"), _MAY_BE_SERVER)
 SUSPECTS: Final = build_program(
     (
         ("All", call("erlang", "processes")),
-        ("Infos", _info_of_each_expr("All", [Atom("message_queue_len"), Atom("current_function")])),
+        (
+            "Infos",
+            _process_infos_expr("All", [Atom("message_queue_len"), Atom("current_function")]),
+        ),
         ("Pairs", call("lists", "zip", variable("Infos"), variable("All"))),
-        ("Hibernating", selected(variable("Pairs"), _IS_HIBERNATING)),
+        ("Hibernating", select_expr(variable("Pairs"), _IS_HIBERNATING)),
         ("Watched", _most_monitored_expr("Hibernating", SUSPECTS_MAX)),
-        ("Awake", selected(variable("Pairs"), _IS_IDLE_MACHINE)),
-        ("Idle", call("lists", "append", variable("Awake"), _state_machines_expr("Watched"))),
+        ("Awake", select_expr(variable("Pairs"), _IS_IDLE_MACHINE)),
+        ("Idle", call("lists", "append", variable("Awake"), _only_gen_statems_expr("Watched"))),
         ("Machines", _most_monitored_expr("Idle", MACHINES_MAX)),
-        ("Busy", selected(variable("Pairs"), _HAS_PENDING_WORK)),
+        ("Busy", select_expr(variable("Pairs"), _HAS_PENDING_WORK)),
         ("Some", take_expr(variable("Busy"), CANDIDATES_MAX)),
         ("Count", length_expr("Some")),
         ("Initial", map_expr("proc_lib", "translate_initial_call", variable("Some"))),
@@ -213,12 +221,12 @@ _SERVER_INFO: Final = call(
 WATCHERS: Final = build_program(
     (
         ("Info", _SERVER_INFO),
-        ("All", call("lists", "append", _values_expr(variable("Info"), Atom("monitored_by")))),
-        ("Pids", selected(variable("All"), [(_FIRST, [(Atom("is_pid"), _FIRST)], [_ROW])])),
+        ("All", call("lists", "append", _key_values_expr(variable("Info"), Atom("monitored_by")))),
+        ("Pids", select_expr(variable("All"), [(_FIRST, [(Atom("is_pid"), _FIRST)], [_ROW])])),
         ("First", take_expr(variable("Pids"), SHORT_QUEUE_MAX)),
-        ("Local", selected(variable("First"), [(_FIRST, [_IS_LOCAL], [_ROW])])),
-        ("Functions", _info_of_each_expr("Local", Atom("current_function"))),
-        ("Bytes", _values_expr(variable("Info"), Atom("memory"))),
+        ("Local", select_expr(variable("First"), [(_FIRST, [_IS_LOCAL], [_ROW])])),
+        ("Functions", _process_infos_expr("Local", Atom("current_function"))),
+        ("Bytes", _key_values_expr(variable("Info"), Atom("memory"))),
     ),
     ("First", "Functions", "Bytes"),
 )
@@ -232,10 +240,12 @@ POSTPONED_CALLS: Final = build_program(
         ("Parts", call("lists", "last", call("erlang", "element", literal(4), variable("Status")))),
         (
             "Data",
-            call("lists", "append", take_expr(_values_expr(variable("Parts"), Atom("data")), 1)),
+            call(
+                "lists", "append", take_expr(_key_values_expr(variable("Parts"), Atom("data")), 1)
+            ),
         ),
-        ("Events", call("lists", "last", _values_expr(variable("Data"), [*b"Postponed"]))),
-        ("Tags", call("lists", "reverse", selected(variable("Events"), _POSTPONED_CALL_TAGS))),
+        ("Events", call("lists", "last", _key_values_expr(variable("Data"), [*b"Postponed"]))),
+        ("Tags", call("lists", "reverse", select_expr(variable("Events"), _POSTPONED_CALL_TAGS))),
         ("Total", length_expr("Tags")),
         ("Oldest", take_expr(variable("Tags"), SHORT_QUEUE_MAX)),
     ),
@@ -248,16 +258,19 @@ _CALL_FILTER: Final = call("ets", "match_spec_compile", literal(_CALL_TAGS))
 _CALL_FILTERS: Final = call("lists", "duplicate", variable("Count"), _CALL_FILTER)
 QUEUED_CALLS: Final = build_program(
     (
-        ("Queues", _info_of_each_expr("Servers", Atom("message_queue_len"))),
+        ("Queues", _process_infos_expr("Servers", Atom("message_queue_len"))),
         (
             "Some",
-            selected(
+            select_expr(
                 call("lists", "zip", variable("Queues"), variable("Servers")),
                 [(((_ANY, _FIRST), _SECOND), [(Atom("=<"), _FIRST, SHORT_QUEUE_MAX)], [_SECOND])],
             ),
         ),
         ("Count", length_expr("Some")),
-        ("Tags", map_expr("ets", "match_spec_run", process_values("messages", []), _CALL_FILTERS)),
+        (
+            "Tags",
+            map_expr("ets", "match_spec_run", info_values_expr("messages", []), _CALL_FILTERS),
+        ),
     ),
     ("Some", "Tags"),
 )
@@ -267,7 +280,7 @@ call in their mailboxes. The requests themselves stay on the node.
 NEWEST_LINKS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Newest", map_expr("lists", "max", process_values("links", [0]))),
+        ("Newest", map_expr("lists", "max", info_values_expr("links", [0]))),
     ),
     ("Newest",),
 )

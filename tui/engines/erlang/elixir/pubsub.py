@@ -15,8 +15,8 @@ from msgspec import Struct
 from cluster.values.members import NodeId
 from cluster.values.observed import GroupView
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
-from tui.engines.erlang.replies import as_pids, atoms, strip_elixir_prefix
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.replies import as_atoms, as_pids, strip_elixir_prefix
 from tui.engines.erlang.rpc.calls import ADAPTER_SUFFIX, PERSISTENT_TERM, PUBSUB_SCOPE, RemoteCall
 
 SHARDS_MAX: Final = 512
@@ -38,7 +38,7 @@ class PubSubState(Struct, frozen=True):
     """The shards to which this node broadcasts (`broadcast_pool_size`)."""
 
 
-def group_views(pubsubs: Mapping[str, PubSubState]) -> Iterator[GroupView]:
+def shard_memberships(pubsubs: Mapping[str, PubSubState]) -> Iterator[GroupView]:
     """Yield a `GroupView` with the member nodes of each PubSub shard that this node runs.
 
     A shard whose number exceeds `SHARDS_SHOWN_MAX` is omitted if it has the same members as shard
@@ -51,7 +51,7 @@ def group_views(pubsubs: Mapping[str, PubSubState]) -> Iterator[GroupView]:
                 yield GroupView("PubSub shard", f"{name} {number}", tuple(sorted(members)))
 
 
-async def read_pubsubs(remote: Remote, node: NodeId) -> dict[str, PubSubState]:
+async def read_pubsubs(remote: RpcClient, node: NodeId) -> dict[str, PubSubState]:
     """Return the state of each PubSub instance that runs on the node, keyed by name.
 
     Raises UnreadableError if the `pg` process groups can't be read.
@@ -59,7 +59,7 @@ async def read_pubsubs(remote: Remote, node: NodeId) -> dict[str, PubSubState]:
     groups = await remote.call("pg", "which_groups", PUBSUB_SCOPE)
     if not isinstance(groups, list):
         raise UnreadableError(UNEXPECTED)
-    matches = [match for group in atoms(groups) if (match := _SHARD.fullmatch(group))]
+    matches = [match for group in as_atoms(groups) if (match := _SHARD.fullmatch(group))]
     if len(matches) > SHARDS_MAX:
         raise UnreadableError(f"the node has over {SHARDS_MAX} shards")
     responses = await remote.send_calls(

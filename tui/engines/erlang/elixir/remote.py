@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from tui.engines.erlang.dist.terms import Atom, Map, Term
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, eval_program_call
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall, eval_program_call
 
 TIMEOUT_S: Final = 10.0
 """Seconds to wait for a response. It exceeds the 5 seconds after which a call to a server fails."""
@@ -19,24 +19,24 @@ class UnreadableError(Exception):
     """Raised when a node responds, but the requested data can't be read. The message says why."""
 
 
-class Remote:
+class RpcClient:
     """A client for remote calls to one connected node. Every method raises ErlangError if the node
     doesn't respond.
     """
 
     def __init__(
-        self, send: Callable[[list[RemoteCall], float], Awaitable[list[CallAnswer]]]
+        self, send: Callable[[list[RemoteCall], float], Awaitable[list[CallResult]]]
     ) -> None:
         self._send = send
 
-    async def call(self, module: str, function: str, *arguments: Term) -> CallAnswer:
-        return await self.request(RemoteCall(module, function, arguments))
+    async def call(self, module: str, function: str, *arguments: Term) -> CallResult:
+        return await self.send_call(RemoteCall(module, function, arguments))
 
-    async def request(self, request: RemoteCall) -> CallAnswer:
+    async def send_call(self, request: RemoteCall) -> CallResult:
         return (await self._send([request], TIMEOUT_S))[0]
 
-    async def send_calls(self, requests: list[RemoteCall]) -> list[CallAnswer]:
-        responses: list[CallAnswer] = []
+    async def send_calls(self, requests: list[RemoteCall]) -> list[CallResult]:
+        responses: list[CallResult] = []
         for start in range(0, len(requests), BATCH_MAX):
             responses += await self._send(requests[start : start + BATCH_MAX], TIMEOUT_S)
         return responses
@@ -44,25 +44,27 @@ class Remote:
     async def evaluate(self, expression: Term, **variables: Term) -> tuple[Term, ...]:
         """Evaluate a program and return its results. Raises UnreadableError if the program fails."""
         bindings: list[Term] = [(Atom(name), value) for name, value in sorted(variables.items())]
-        response: object = await self.request(eval_program_call(expression, bindings))
+        response: object = await self.send_call(eval_program_call(expression, bindings))
         match response:
             case ("value", tuple() as results, _):
                 return results
             case _:
                 raise UnreadableError("the node could not evaluate the query")
 
-    async def lists(self, expression: Term, count: int, **variables: Term) -> list[list[Term]]:
-        """Evaluate a program that returns `count` lists. Raises UnreadableError for any other
+    async def eval_lists(
+        self, expression: Term, list_count: int, **variables: Term
+    ) -> list[list[Term]]:
+        """Evaluate a program that returns `list_count` lists. Raises UnreadableError for any other
         result.
         """
         results = await self.evaluate(expression, **variables)
         lists = [result for result in results if isinstance(result, list)]
-        if len(lists) != count:
+        if len(lists) != list_count:
             raise UnreadableError(UNEXPECTED)
         return lists
 
 
-def field(structure: CallAnswer | None, key: str) -> Term | None:
+def map_field(structure: CallResult | None, key: str) -> Term | None:
     """Return the value of an atom key in a map or an Elixir struct, or None if there is none."""
     pairs = structure.pairs if isinstance(structure, Map) else ()
     return next((value for name, value in pairs if name == key), None)

@@ -13,10 +13,10 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import RING_DIGESTS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, field
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, map_field
 from tui.engines.erlang.elixir.syntax import format_name
-from tui.engines.erlang.replies import as_integer, items, strip_elixir_prefix
-from tui.engines.erlang.rpc.calls import CallAnswer
+from tui.engines.erlang.replies import as_integer, as_list, strip_elixir_prefix
+from tui.engines.erlang.rpc.calls import CallResult
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.phash2 import LIBRING_RANGE
 from tui.view.ring_ranges import build_layout
@@ -36,7 +36,7 @@ class RingReader:
     connection.
     """
 
-    def __init__(self, remote: Remote) -> None:
+    def __init__(self, remote: RpcClient) -> None:
         self.layouts: dict[str, RingLayout] = {}
         """The layout of each ring. The same dictionary is reused until a ring changes."""
         self.skipped: dict[str, str] = {}
@@ -44,18 +44,22 @@ class RingReader:
         self._remote = remote
         self._digests: dict[str, Term] = {}
 
-    async def read(self, tables: Set[str]) -> None:
-        """Read the node's rings and update `layouts`. `tables` contains the names of the node's ETS
+    async def refresh(self, ets_tables: Set[str]) -> None:
+        """Read the node's rings and update `layouts`. `ets_tables` contains the names of the node's ETS
         tables.
         """
-        rings = sorted(name for name in tables - {BUILT_IN_RING} if name.startswith(RING_PREFIX))
+        rings = sorted(
+            name for name in ets_tables - {BUILT_IN_RING} if name.startswith(RING_PREFIX)
+        )
         names = {table: strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in rings}
         skipped = {
             names[table]: f"the node has over {RINGS_MAX} rings" for table in rings[RINGS_MAX:]
         }
         layouts: dict[str, RingLayout] = {}
         some: list[Term] = [*map(Atom, rings[:RINGS_MAX])]
-        digests, sizes = await self._remote.lists(RING_DIGESTS, 2, Some=some) if some else ([], [])
+        digests, sizes = (
+            await self._remote.eval_lists(RING_DIGESTS, 2, Some=some) if some else ([], [])
+        )
         for table, digest, size in zip(rings, digests, sizes, strict=False):
             name = names[table]
             if as_integer(size) > RING_BYTES_MAX:
@@ -73,11 +77,11 @@ class RingReader:
             self.layouts = layouts
 
 
-def parse_ring(rows: CallAnswer) -> RingLayout | None:
+def parse_ring(rows: CallResult) -> RingLayout | None:
     """Parse `[{ring, %HashRing{}}]`, or return None if it is malformed."""
-    row = next(iter(items(rows)), None)
+    row = next(iter(as_list(rows)), None)
     ring = row[-1] if isinstance(row, tuple) and row else None
-    tree, members = field(ring, "ring"), field(ring, "nodes")
+    tree, members = map_field(ring, "ring"), map_field(ring, "nodes")
     if not isinstance(tree, tuple) or len(tree) != 2 or not isinstance(members, list):
         return None
     owners: dict[int, list[NodeId]] = {}

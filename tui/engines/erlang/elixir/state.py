@@ -42,12 +42,12 @@ class ApplicationState(NamedTuple):
     presences: Presences = Presences()
 
 
-States: TypeAlias = Mapping[NodeId, ApplicationState]
+AppStates: TypeAlias = Mapping[NodeId, ApplicationState]
 SubjectAndFinding = tuple[str, Finding]
 """A finding, and the name of the registry, ring or process that it is about."""
 
 
-def connected_pairs(states: States, names: Iterable[NodeId]) -> Iterator[tuple[NodeId, NodeId]]:
+def connected_pairs(states: AppStates, names: Iterable[NodeId]) -> Iterator[tuple[NodeId, NodeId]]:
     """Yield each ordered pair of the given nodes in which both nodes are connected to each other.
 
     The libraries are expected to agree only between connected nodes. A network partition is

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import POSTPONED_CALLS, WATCHERS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
 from tui.engines.erlang.replies import as_integer
 
 IN_CALL: Final = (Atom("gen"), Atom("do_call"), 4)
@@ -29,7 +29,7 @@ class PostponedCalls(NamedTuple):
 class PostponedCallReader:
     """A reader for the postponed calls on one node. Each instance is used for a single connection."""
 
-    def __init__(self, remote: Remote) -> None:
+    def __init__(self, remote: RpcClient) -> None:
         self.failures: dict[Pid, str] = {}
         """The machines that the latest read couldn't query, each with the reason."""
         self.skipped: dict[Pid, str] = {}
@@ -54,7 +54,7 @@ class PostponedCallReader:
         return postponed
 
     async def _read_machine(self, machine: Pid) -> PostponedCalls | None:
-        watchers, functions, sizes = await self._remote.lists(WATCHERS, 3, Server=machine)
+        watchers, functions, sizes = await self._remote.eval_lists(WATCHERS, 3, Server=machine)
         # A process on another node can't be examined from here, so it might be a caller.
         has_caller = ("current_function", IN_CALL) in functions or len(functions) < len(watchers)
         if not has_caller or self._cleared.get(machine) == watchers:

@@ -11,12 +11,12 @@ from collections.abc import Set
 from cluster.values.members import NodeId
 from cluster.values.observed import NOT_REPORTED, PeerTraffic
 from tui.engines.erlang.elixir.programs import TRAFFIC
-from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
-from tui.engines.erlang.readers.stopped_applications import pairs
-from tui.engines.erlang.replies import items, parse_bytes_by_category, unwrap_ok
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.readers.stopped_applications import proplist_items
+from tui.engines.erlang.replies import as_list, parse_bytes_by_category, unwrap_ok
 
 
-async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerTraffic]:
+async def read_traffic(remote: RpcClient, peers: Set[NodeId]) -> dict[NodeId, PeerTraffic]:
     """Return the counters of the connections to `peers`.
 
     A connection that isn't a plain TCP socket, such as one over TLS, has only a packet count.
@@ -26,12 +26,14 @@ async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerT
         raise UnreadableError(UNEXPECTED)
     total, names, responses = results
     traffic: dict[NodeId, PeerTraffic] = {}
-    if total != len(items(names)):
-        for name, info in pairs(unwrap_ok(await remote.call("net_kernel", "nodes_info")) or []):
+    if total != len(as_list(names)):
+        for name, info in proplist_items(
+            unwrap_ok(await remote.call("net_kernel", "nodes_info")) or []
+        ):
             traffic[NodeId(str(name))] = PeerTraffic(
                 parse_bytes_by_category(info).get("out", NOT_REPORTED)
             )
-    for name, response in zip(items(names), items(responses), strict=False):
+    for name, response in zip(as_list(names), as_list(responses), strict=False):
         if counters := parse_bytes_by_category(unwrap_ok(response) or []):
             traffic[NodeId(str(name))] = PeerTraffic(
                 *(counters.get(key, NOT_REPORTED) for key in ("send_cnt", "send_oct", "send_pend"))

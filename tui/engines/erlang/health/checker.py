@@ -32,7 +32,7 @@ from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.health import links as health_links
 from tui.engines.erlang.health import mnesia as erlang_mnesia
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
-from tui.engines.erlang.rabbitmq.evidence import broker_evidence
+from tui.engines.erlang.rabbitmq.evidence import build_health_evidence
 from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
 from tui.engines.erlang.readers.global_locks import find_stuck_locks
 from tui.engines.erlang.readers.limits import find_resources_near_limit
@@ -41,10 +41,10 @@ from tui.engines.erlang.readers.processes import (
     LONG_QUEUE,
     SERVER_BACKLOG,
     STUCK_AFTER_US,
-    is_server,
+    is_otp_server,
 )
 from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
-from tui.engines.erlang.replies import Answers, UnreachableNodes
+from tui.engines.erlang.replies import NodeStates, UnreachableNodes
 from tui.engines.findings import CandidateFinding, FindingTracker
 from tui.view.format import duration, joined, with_verb
 
@@ -84,29 +84,29 @@ class ErlangHealthChecker:
         """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
 
     @property
-    def pending(self) -> tuple[Finding, ...]:
+    def pending_findings(self) -> tuple[Finding, ...]:
         """The problems of the last check that were too recent to report."""
         return self._tracker.pending
 
     def check(
         self,
-        answers: Answers,
+        states: NodeStates,
         unreachable: UnreachableNodes,
-        registered: frozenset[NodeId],
-        at: int,
+        epmd_nodes: frozenset[NodeId],
+        now: int,
     ) -> FindingsAndUnsettled:
         """Run the health checks on one poll, and return the problems found and a flag.
 
-        The flag is true if another problem is still too recent to report. `registered` contains the
+        The flag is true if another problem is still too recent to report. `epmd_nodes` contains the
         nodes that are registered with epmd on the cluster's hosts.
         """
-        linked = frozenset(name for state in answers.values() for name in state.connected)
+        linked = frozenset(name for state in states.values() for name in state.connected)
         stuck = unreachable.hung & linked
         # A broker manages Mnesia, its applications and its connections itself.
-        brokers = {name: state for name, state in answers.items() if state.broker}
-        others = {name: state for name, state in answers.items() if not state.broker}
-        cluster = BrokerCluster(answers, unreachable)
-        self.broker_evidence = broker_evidence(cluster) if brokers else None
+        brokers = {name: state for name, state in states.items() if state.broker}
+        others = {name: state for name, state in states.items() if not state.broker}
+        cluster = BrokerCluster(states, unreachable)
+        self.broker_evidence = build_health_evidence(cluster) if brokers else None
         broker_problems = tuple(find_broker_problems(cluster))
         candidates = (
             *broker_problems,
@@ -117,37 +117,37 @@ class ErlangHealthChecker:
             *erlang_mnesia.find_hanging_operations(others, stuck),
             *erlang_mnesia.find_tables_without_majority(others, unreachable.hung),
             *erlang_mnesia.find_stopped_mnesia(others),
-            *_find_hung_nodes(answers, stuck),
+            *_report_hung_nodes(states, stuck),
             *_find_lost_nodes(unreachable, linked),
             *_find_absent_nodes(unreachable),
             *erlang_mnesia.find_missing_replicas(others, unreachable),
-            *_find_starting_applications(others, at),
+            *_find_starting_applications(others, now),
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
             # Channels queue up on working brokers while they wait for a failed one.
-            *_find_mailbox_backlogs(others if broker_problems else answers),
-            *find_resources_near_limit(answers),
-            *health_links.find_incompatible_nodes(answers),
+            *_find_mailbox_backlogs(others if broker_problems else states),
+            *find_resources_near_limit(states),
+            *health_links.find_incompatible_nodes(states),
             *health_links.find_isolated_nodes(others),
-            *health_links.find_missing_links(answers),
-            *_find_cookie_mismatches(answers, unreachable.other_cookie - linked),
-            *_find_unconnected_nodes(answers, registered - unreachable.other_cookie),
-            *_find_nodes_dropping_connections(unreachable.full & linked),
-            *_find_unreachable_peers(unreachable.never_reached & linked),
+            *health_links.find_missing_links(states),
+            *_find_cookie_mismatches(states, unreachable.other_cookie - linked),
+            *_find_unconnected_nodes(states, epmd_nodes - unreachable.other_cookie),
+            *_report_dropped_connections(unreachable.full & linked),
+            *_report_unreachable_peers(unreachable.never_reached & linked),
             # RabbitMQ knows its members, so any other former peer was a tool such as rabbitmqctl.
-            *_find_former_peers({} if brokers else answers, registered | unreachable.other_cookie),
+            *_find_former_peers({} if brokers else states, epmd_nodes | unreachable.other_cookie),
         )
         findings, unsettled = self._tracker.update(
             (
                 *erlang_mnesia.find_blocking_locks(others, stuck),
                 # A lock holder that waits for a stuck node is only a symptom.
-                *find_stuck_locks({} if stuck else answers),
+                *find_stuck_locks({} if stuck else states),
                 *(
                     CandidateFinding(finding, 0 if finding.code in IMMEDIATE_CODES else LASTS_US)
                     for finding in candidates
                 ),
             ),
-            at,
+            now,
         )
         # A problem that appears in the first polls is assumed to predate the inspection.
         startup_end = self._tracker.began + LASTS_US
@@ -159,20 +159,22 @@ class ErlangHealthChecker:
 # --- unreachable nodes ----------------------------------------------------------------------------
 
 
-def _find_hung_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
+def _report_hung_nodes(states: NodeStates, names: frozenset[NodeId]) -> Iterator[Finding]:
     if nodes := tuple(sorted(names)):
         impact = f"Calls to {joined(nodes)} hang"
         subject = "it is" if len(names) == 1 else "they are"
-        detection_s = max(state.detection_s for state in answers.values())
+        detection_s = max(state.detection_s for state in states.values())
         short = f"{subject} paused or hung"
         cause = short
-        if all(names.issubset(state.connected) for state in answers.values()):
+        if all(names.issubset(state.connected) for state in states.values()):
             cause += f"; peers will detect this within {detection_s} s"
         yield Finding("member-away", impact, cause, nodes, short_cause=short, subcode="node-stuck")
 
 
-def _find_lost_nodes(unreachable: UnreachableNodes, linked: frozenset[NodeId]) -> Iterator[Finding]:
-    for name in sorted(linked & {*unreachable.lost}):
+def _find_lost_nodes(
+    unreachable: UnreachableNodes, connected: frozenset[NodeId]
+) -> Iterator[Finding]:
+    for name in sorted(connected & {*unreachable.lost}):
         yield Finding(
             "member-away",
             f"{name} is no longer reachable",
@@ -211,7 +213,7 @@ def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
             )
 
 
-def _find_nodes_dropping_connections(names: frozenset[NodeId]) -> Iterator[Finding]:
+def _report_dropped_connections(names: frozenset[NodeId]) -> Iterator[Finding]:
     if nodes := tuple(sorted(names)):
         verb, subject = ("accepts", "it is") if len(names) == 1 else ("accept", "they are")
         impact = f"{joined(nodes)} {verb} no new connections"
@@ -221,20 +223,20 @@ def _find_nodes_dropping_connections(names: frozenset[NodeId]) -> Iterator[Findi
         )
 
 
-def _find_unreachable_peers(names: frozenset[NodeId]) -> Iterator[Finding]:
+def _report_unreachable_peers(names: frozenset[NodeId]) -> Iterator[Finding]:
     if nodes := tuple(sorted(names)):
         impact = f"{joined(nodes)} cannot be reached from here"
         cause = "peers are connected to " + ("it" if len(names) == 1 else "them")
         yield Finding(OUT_OF_REACH, impact, cause, nodes, alarm=False, subcode="reachable-by-peers")
 
 
-def _find_former_peers(answers: Answers, running: frozenset[NodeId]) -> Iterator[Finding]:
+def _find_former_peers(states: NodeStates, running: frozenset[NodeId]) -> Iterator[Finding]:
     """Report former peers, which the cluster knows only because it once lost a connection to them.
     Nodes in `running` are excluded.
     """
-    linked = {name for state in answers.values() for name in (*state.connected, *state.hidden)}
-    known = running.union(linked, answers)
-    former_peers = {name: state.disconnected - known for name, state in answers.items()}
+    linked = {name for state in states.values() for name in (*state.connected, *state.hidden)}
+    known = running.union(linked, states)
+    former_peers = {name: state.disconnected - known for name, state in states.items()}
     if gone := frozenset[NodeId]().union(*former_peers.values()):
         observer = next(
             (name for name in sorted(former_peers) if former_peers[name] == gone), "the other nodes"
@@ -246,41 +248,41 @@ def _find_former_peers(answers: Answers, running: frozenset[NodeId]) -> Iterator
 # --- applications ----------------------------------------------------------------------------------
 
 
-def _find_starting_applications(answers: Answers, at: int) -> Iterator[Finding]:
+def _find_starting_applications(states: NodeStates, now: int) -> Iterator[Finding]:
     """Yield findings for applications that hang during startup, except on nodes that started
     recently.
     """
     nodes_by_application: dict[str, list[NodeId]] = {}
-    for name, state in sorted(answers.items()):
-        ready = not state.started_at or at - state.started_at >= READY_US
+    for name, state in sorted(states.items()):
+        ready = not state.started_at or now - state.started_at >= READY_US
         for application in state.applications.starting if ready else ():
             nodes_by_application.setdefault(application, []).append(name)
     for application, names in sorted(nodes_by_application.items()):
         yield starting_application_finding(application, names)
 
 
-def starting_application_finding(application: str, names: list[NodeId]) -> Finding:
+def starting_application_finding(application: str, nodes: list[NodeId]) -> Finding:
     """Return the alarm for an application whose start function hangs on the given nodes."""
-    impact = f"`{application}` is still starting on {joined(names)}"
+    impact = f"`{application}` is still starting on {joined(nodes)}"
     cause = "calls to it there block until its start function returns"
     return Finding(
-        "application-stopped", impact, cause, tuple(names), subcode="application-starting"
+        "application-stopped", impact, cause, tuple(nodes), subcode="application-starting"
     )
 
 
-def _find_missing_applications(answers: Answers) -> Iterator[Finding]:
+def _find_missing_applications(states: NodeStates) -> Iterator[Finding]:
     """Report each node that the user listed and that lacks an application which all other nodes
     run.
 
     This usually means that the node restarted without the application. The check applies only if
     all other nodes run the same applications.
     """
-    for name, state in sorted(answers.items()):
+    for name, state in sorted(states.items()):
         applications = state.applications
         peers = {
-            peer_state.applications.runs for other, peer_state in answers.items() if other != name
+            peer_state.applications.runs for other, peer_state in states.items() if other != name
         }
-        if not state.named or applications.starting or len(answers) <= PEERS_MIN or len(peers) != 1:
+        if not state.named or applications.starting or len(states) <= PEERS_MIN or len(peers) != 1:
             continue
         (peer_applications,) = peers
         known = applications.elsewhere.union(
@@ -290,7 +292,7 @@ def _find_missing_applications(answers: Answers) -> Iterator[Finding]:
         if missing and applications.runs and applications.runs < peer_applications:
             more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
             impact = f"`{missing[0]}`{more} {'are' if more else 'is'} not running on {name}"
-            others = joined(sorted(answers.keys() - {name}))
+            others = joined(sorted(states.keys() - {name}))
             start = shell_language_of(state).format_start_applications(missing)
             yield Finding(
                 "application-stopped",
@@ -302,11 +304,11 @@ def _find_missing_applications(answers: Answers) -> Iterator[Finding]:
             )
 
 
-def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
+def _find_stopped_applications(node_states: NodeStates) -> Iterator[Finding]:
     """Yield findings for applications that have stopped on running nodes. Applications that stopped
     on the same nodes share a finding.
     """
-    states = {name: state.applications for name, state in answers.items()}
+    states = {name: state.applications for name, state in node_states.items()}
     known = dict.fromkeys(
         application
         for b in states.values()
@@ -330,7 +332,7 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
         is_single = len(names) == 1
         subject = f"`{names[0]}`" if is_single else f"`{names[0]}` and {len(names) - 1} more"
         stopped = f"{'has' if is_single else 'have'} stopped on {joined(down)}"
-        start = shell_language_of(answers[down[0]]).format_start_applications(names)
+        start = shell_language_of(node_states[down[0]]).format_start_applications(names)
         if running_on:
             verb, pronoun = "runs" if len(running_on) == 1 else "run", "it" if is_single else "them"
             impact = f"{subject} {stopped}; {joined(running_on)} still {verb} {pronoun}"
@@ -345,7 +347,7 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
 # --- processes -------------------------------------------------------------------------------------
 
 
-def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
+def _find_mailbox_backlogs(states: NodeStates) -> Iterator[Finding]:
     """Yield a finding for the worst mailbox backlog on each node.
 
     A process that handles no messages ranks above one with a long delay. If stuck processes wait
@@ -353,20 +355,20 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
     """
     labels = {
         f"{name} {identifier}": _format_process(name, row)
-        for name, state in answers.items()
+        for name, state in states.items()
         for row in state.processes
         for identifier in (row.name, row.process)
         if identifier
     }
     hung = {
         _format_process(name, row)
-        for name, state in answers.items()
+        for name, state in states.items()
         for row in state.processes
         if row.consumed_nothing
     }
 
     def awaited_processes(name: NodeId, row: ProcessRow) -> list[str]:
-        references = answers[name].waits.get(row.process, frozenset())
+        references = states[name].waits.get(row.process, frozenset())
         callees = sorted(
             {labels.get(callee, _format_process_reference(callee)) for callee in references}
         )
@@ -380,7 +382,7 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
 
     worst = [
         max(((name, row) for row in backlogged), key=severity_sort_key)
-        for name, state in answers.items()
+        for name, state in states.items()
         if (backlogged := [row for row in state.processes if _has_backlog(row)])
     ]
     for name, row in sorted(worst, key=severity_sort_key, reverse=True)[:MAILBOX_FINDINGS_MAX]:
@@ -413,8 +415,8 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
         )
 
 
-def _format_process(name: NodeId, row: ProcessRow) -> str:
-    return f"`{row.name or row.initial_call or row.process}` on {name}"
+def _format_process(node: NodeId, row: ProcessRow) -> str:
+    return f"`{row.name or row.initial_call or row.process}` on {node}"
 
 
 def _format_process_reference(process: str) -> str:
@@ -431,7 +433,7 @@ def _has_backlog(row: ProcessRow) -> bool:
     messages in its mailbox.
     """
     late = (
-        is_server(row)
+        is_otp_server(row)
         and row.queue >= SERVER_BACKLOG
         and _mailbox_wait_s(row) >= (CALL_S if row.queue_not_shrinking else SHRINKING_DELAY_MAX_S)
     )
@@ -456,20 +458,20 @@ def _format_rate(per_second: float) -> str:
 # --- links -----------------------------------------------------------------------------------------
 
 
-def _find_cookie_mismatches(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
-    if names and answers:
+def _find_cookie_mismatches(states: NodeStates, names: frozenset[NodeId]) -> Iterator[Finding]:
+    if names and states:
         nodes = tuple(sorted(names))
         subject, cause = with_verb(nodes, "has", "have"), "they cannot connect"
-        impact = f"{subject} a different cookie from {joined(sorted(answers))}"
+        impact = f"{subject} a different cookie from {joined(sorted(states))}"
         yield Finding("links-missing", impact, cause, nodes, subcode="cookie-differs")
 
 
-def _find_unconnected_nodes(answers: Answers, registered: frozenset[NodeId]) -> Iterator[Finding]:
+def _find_unconnected_nodes(states: NodeStates, epmd_nodes: frozenset[NodeId]) -> Iterator[Finding]:
     """Yield an informational finding for nodes that run on the cluster's hosts but are not
     connected to it.
     """
-    connected = {n for state in answers.values() for n in (*state.connected, *state.hidden)}
-    alone = sorted(registered - connected - {*answers})
+    connected = {n for state in states.values() for n in (*state.connected, *state.hidden)}
+    alone = sorted(epmd_nodes - connected - {*states})
     if alone:
         verb, pronoun = ("is", "it") if len(alone) == 1 else ("are", "them")
         impact = f"{joined(alone)} {verb} also running, but no node here is connected to {pronoun}"

@@ -10,8 +10,8 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.transport import host_of
-from tui.engines.erlang.mesh import ConnectedNodes, components
-from tui.engines.erlang.replies import Answers
+from tui.engines.erlang.mesh import ConnectedNodes, component_by_node
+from tui.engines.erlang.replies import NodeStates
 from tui.view.format import joined, with_verb
 
 NAMED_PAIRS_MAX: Final = 2
@@ -23,21 +23,21 @@ RECOVERY_NOTES: Final = (
 """The (condition, action) pairs that explain how to heal a partition whose sides are unknown."""
 
 
-def _can_connect(answers: Answers, source: NodeId, target: NodeId) -> bool:
+def _can_connect(states: NodeStates, source: NodeId, target: NodeId) -> bool:
     """Return whether the distribution settings let `source` open a connection to `target`.
 
     Both nodes must use the same protocol. A node with a short name rejects host names that contain
     a dot. A node with a long name rejects host names without a dot, except for IPv6 addresses.
     """
-    settings, host = answers[source].distribution, host_of(target)
-    if settings.protocol != answers[target].distribution.protocol:
+    settings, host = states[source].distribution, host_of(target)
+    if settings.protocol != states[target].distribution.protocol:
         return False
     if settings.long_names is None:
         return True
     return "." in host or ":" in host if settings.long_names else "." not in host
 
 
-def connect_step(answers: Answers, sources: Iterable[NodeId], targets: Iterable[NodeId]) -> str:
+def connect_advice(states: NodeStates, sources: Iterable[NodeId], targets: Iterable[NodeId]) -> str:
     """Return an instruction for connecting a node in `sources` to a node in `targets`.
 
     The instruction names the function call and the node to run it on. Return an empty string if the
@@ -45,29 +45,31 @@ def connect_step(answers: Answers, sources: Iterable[NodeId], targets: Iterable[
     """
     pairs = list(product(sorted(sources), sorted(targets)))
     for source, target in (*pairs, *(pair[::-1] for pair in pairs)):
-        if _can_connect(answers, source, target):
-            return f"{shell_language_of(answers[source]).connect_node(target)} on {source}"
+        if _can_connect(states, source, target):
+            return f"{shell_language_of(states[source]).format_connect_call(target)} on {source}"
     return ""
 
 
-def partition_sides(answers: Answers) -> list[list[NodeId]]:
+def partition_sides(states: NodeStates) -> list[list[NodeId]]:
     """Split the responding nodes into groups of connected nodes, and return the largest group
     first.
     """
-    parts = components({name: ConnectedNodes(state.connected) for name, state in answers.items()})
-    sides = [sorted(part & answers.keys()) for part in {*parts.values()}]
+    parts = component_by_node(
+        {name: ConnectedNodes(state.connected) for name, state in states.items()}
+    )
+    sides = [sorted(part & states.keys()) for part in {*parts.values()}]
     return sorted(filter(None, sides), key=lambda side: (-len(side), side))
 
 
-def find_incompatible_nodes(answers: Answers) -> Iterator[Finding]:
+def find_incompatible_nodes(states: NodeStates) -> Iterator[Finding]:
     """Report nodes that cannot join the cluster because of their naming mode (short or long names)
     or their distribution protocol.
     """
-    largest, *others = partition_sides(answers) or [[]]
+    largest, *others = partition_sides(states) or [[]]
     for side in others:
-        if connect_step(answers, largest, side):
+        if connect_advice(states, largest, side):
             continue
-        own, other = answers[side[0]].distribution, answers[largest[0]].distribution
+        own, other = states[side[0]].distribution, states[largest[0]].distribution
         subject = with_verb(side, "uses", "use")
         restart = f"restart {joined(side)} with"
         if own.protocol != other.protocol:
@@ -88,13 +90,13 @@ def find_incompatible_nodes(answers: Answers) -> Iterator[Finding]:
         yield Finding("links-missing", impact, cause, tuple(side), next_step=step, subcode=subcode)
 
 
-def find_isolated_nodes(answers: Answers) -> Iterator[Finding]:
+def find_isolated_nodes(states: NodeStates) -> Iterator[Finding]:
     """Yield findings for running nodes that no peer is connected to, because they restarted or
     never joined.
     """
-    for name, state in sorted(answers.items()):
-        others = sorted(state.expected_peers & answers.keys())
-        if step := connect_step(answers, others, [name]):
+    for name, state in sorted(states.items()):
+        others = sorted(state.expected_peers & states.keys())
+        if step := connect_advice(states, others, [name]):
             impact = f"{name} is running, but {with_verb(others, 'is', 'are')} not connected to it"
             yield Finding(
                 "links-missing",
@@ -106,17 +108,17 @@ def find_isolated_nodes(answers: Answers) -> Iterator[Finding]:
             )
 
 
-def find_missing_links(answers: Answers) -> Iterator[Finding]:
+def find_missing_links(states: NodeStates) -> Iterator[Finding]:
     """Yield a finding for pairs of nodes that share a peer but are not connected to each other.
 
     A complete network partition is diagnosed elsewhere, in the same way for all systems.
     """
     pairs = [
         (first, second)
-        for first, second in combinations(sorted(answers), 2)
-        if first not in answers[second].connected and second not in answers[first].connected
-        if answers[first].connects_all and answers[second].connects_all
-        if answers[first].connected & answers[second].connected
+        for first, second in combinations(sorted(states), 2)
+        if first not in states[second].connected and second not in states[first].connected
+        if states[first].connects_all and states[second].connects_all
+        if states[first].connected & states[second].connected
     ]
     if not pairs:
         return
@@ -127,17 +129,17 @@ def find_missing_links(answers: Answers) -> Iterator[Finding]:
     impact = f"{pair_list} are not connected"
     if len(pairs) == 1:
         ((first, second),) = pairs
-        both = sorted(answers[first].connected & answers[second].connected)
+        both = sorted(states[first].connected & states[second].connected)
         impact += f"; {with_verb(both, 'sees', 'see')} both"
     yield Finding("links-missing", impact, nodes=affected, subcode="pair-not-connected")
 
 
-def partition_healing_advice(answers: Answers) -> tuple[tuple[str, str], ...]:
+def partition_healing_advice(states: NodeStates) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that explain how to heal a network partition."""
     condition = RECOVERY_NOTES[0][0]
-    if any(state.broker for state in answers.values()):
+    if any(state.broker for state in states.values()):
         return (("to find the cause", "test the links with rabbitmq-diagnostics -n NODE ping"),)
-    largest, *others = partition_sides(answers) or [[]]
-    if steps := [step for side in others if (step := connect_step(answers, largest, side))]:
+    largest, *others = partition_sides(states) or [[]]
+    if steps := [step for side in others if (step := connect_advice(states, largest, side))]:
         return (condition, f"run {' and '.join(steps)}"), *RECOVERY_NOTES[1:]
     return () if others else RECOVERY_NOTES

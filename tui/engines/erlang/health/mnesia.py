@@ -12,14 +12,14 @@ from tui.engines.erlang.commands import Shell, shell_language_of
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import (
-    Answers,
     MnesiaLock,
     MnesiaTable,
+    NodeStates,
     UnreachableNodes,
     format_term,
 )
 from tui.engines.findings import CandidateFinding, connected_components
-from tui.view.format import joined, listed, with_verb
+from tui.view.format import join_spaced, joined, with_verb
 
 _EXPORT_FIRST: Final = "export each side's data, because rejoining keeps only one side's writes"
 REJOIN: Final = "stop Mnesia on all nodes except those on the side to keep, then start it"
@@ -44,13 +44,13 @@ class _Diagnosis(NamedTuple):
 # --- hung nodes that are still connected -----------------------------------------------------------
 
 
-def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Iterator[Finding]:
+def find_hanging_operations(states: NodeStates, stuck: frozenset[NodeId]) -> Iterator[Finding]:
     """Yield a finding if Mnesia operations hang because a node with table replicas is stuck.
 
     A write waits for every node that has a replica. A node without a replica reads from a node that
     has one.
     """
-    running = _filter_mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(states)
     hung = stuck.intersection(n for s in running.values() for n in s.mnesia_nodes)
     if not hung:
         return
@@ -69,7 +69,7 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     paused = f"{with_verb(sorted(hung), 'is', 'are')} paused or hung"
     pronoun = _it_or_them(hung)
     memory_only = {
-        name for name in writes if _is_lost_with(tables[name], hung, tables[name].copies)
+        name for name in writes if _would_lose_table(tables[name], hung, tables[name].copies)
     }
     if memory_only:
         cause = f"{paused}; resume {pronoun} with SIGCONT"
@@ -87,16 +87,16 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     )
 
 
-def find_blocking_locks(answers: Answers, hung: frozenset[NodeId]) -> Iterator[CandidateFinding]:
+def find_blocking_locks(states: NodeStates, hung: frozenset[NodeId]) -> Iterator[CandidateFinding]:
     """Yield a candidate finding for each transaction whose locks block other transactions.
 
     A transaction keeps its locks until it ends, and waiting for a lock has no timeout.
     """
-    if any(find_hanging_operations(answers, hung)):
+    if any(find_hanging_operations(states, hung)):
         # The stuck node is the root cause, because transactions that wait for it keep their locks.
         return
     locks_by_holder: dict[tuple[NodeId, str, int], list[MnesiaLock]] = {}
-    for state in answers.values():
+    for state in states.values():
         if (lock := state.lock) is not None:
             locks_by_holder.setdefault((lock.node, lock.holder, lock.number), []).append(lock)
     for (node, holder, number), locks in sorted(locks_by_holder.items()):
@@ -114,11 +114,11 @@ def find_blocking_locks(answers: Answers, hung: frozenset[NodeId]) -> Iterator[C
 # --- partitioned databases -------------------------------------------------------------------------
 
 
-def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
+def find_mnesia_partitions(states: NodeStates) -> Iterator[Finding]:
     """Report a Mnesia split brain, in which groups of nodes accept writes independently of each
     other. Each affected schema gets one finding.
     """
-    running = _filter_mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(states)
     if len({state.mnesia_nodes for state in running.values()}) < 2:
         return
     for schema in connected_components(
@@ -133,7 +133,7 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
             any(y in running[x].connected for x in first_side for y in second_side)
             for first_side, second_side in combinations(sides, 2)
         )
-        side_list = " | ".join(map(listed, sides))
+        side_list = " | ".join(map(join_spaced, sides))
         rejoin = _advise_partition_rejoin(running, sides)
         condition = "" if linked else "once they are connected, "
         impact = f"Mnesia is partitioned into {side_list}, and each side has its own data"
@@ -147,15 +147,13 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
         )
 
 
-def find_separate_databases(answers: Answers) -> Iterator[Finding]:
+def find_separate_databases(states: NodeStates) -> Iterator[Finding]:
     """Yield a notice for connected nodes of one application whose Mnesia schemas never joined.
 
     The schemas must have a table name in common, or one of them must be empty. Even then, they can
     be local on purpose, so the finding is not an alarm.
     """
-    running = {
-        n: s for n, s in _filter_mnesia_nodes(answers).items() if not s.applications.starting
-    }
+    running = {n: s for n, s in _filter_mnesia_nodes(states).items() if not s.applications.starting}
     nodes: set[NodeId] = set()
     tables: set[str] = set()
     for (first, a), (second, b) in combinations(running.items(), 2):
@@ -176,7 +174,7 @@ def find_separate_databases(answers: Answers) -> Iterator[Finding]:
         )
 
 
-def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Diagnosis:
+def _advise_partition_rejoin(running: NodeStates, sides: list[list[NodeId]]) -> _Diagnosis:
     """Return advice on how to reunite a partitioned Mnesia cluster. The advice preserves any table
     that exists on only one side of the partition.
     """
@@ -186,7 +184,7 @@ def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Di
     for side in sides:
         side_nodes = frozenset(name for node in side for name in running[node].mnesia_nodes)
         memory_only.append(
-            {name for name, table in tables.items() if _is_lost_with(table, side_nodes, up)}
+            {name for name, table in tables.items() if _would_lose_table(table, side_nodes, up)}
         )
     lost = set[str]().union(*memory_only)
     if not lost:
@@ -195,7 +193,7 @@ def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Di
         dumps = " and ".join(
             dump
             for side, names in zip(sides, memory_only, strict=True)
-            for dump in _dump_commands(running, side, {name: tables[name] for name in names})
+            for dump in _table_dump_commands(running, side, {name: tables[name] for name in names})
         )
         step = f"run {dumps}, stop Mnesia on all sides but one, then start it"
         return _Diagnosis("mnesia-split-needs-dump", "", step)
@@ -203,8 +201,8 @@ def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Di
     return _Diagnosis("mnesia-split-only-copy", "", f"{stop}, then start it")
 
 
-def _dump_commands(
-    running: Answers, side: list[NodeId], tables: dict[str, MnesiaTable]
+def _table_dump_commands(
+    running: NodeStates, nodes: list[NodeId], tables: dict[str, MnesiaTable]
 ) -> Iterator[str]:
     """Yield instructions for saving in-memory tables to disk.
 
@@ -212,30 +210,32 @@ def _dump_commands(
     """
     names_by_node: dict[NodeId, list[str]] = {}
     for name, table in sorted(tables.items()):
-        names_by_node.setdefault(min(table.copies.intersection(side) or side), []).append(name)
+        names_by_node.setdefault(min(table.copies.intersection(nodes) or nodes), []).append(name)
     for node, names in names_by_node.items():
         shell = shell_language_of(running[node])
-        yield f"{shell.call('mnesia', 'dump_tables', shell.format_atom_list(names))} on {node}"
+        yield f"{shell.format_call('mnesia', 'dump_tables', shell.format_atom_list(names))} on {node}"
 
 
-def _is_lost_with(table: MnesiaTable, nodes: frozenset[NodeId], up: frozenset[NodeId]) -> bool:
-    """Return whether stopping `nodes` would lose the table's data.
+def _would_lose_table(
+    table: MnesiaTable, stopped: frozenset[NodeId], live: frozenset[NodeId]
+) -> bool:
+    """Return whether stopping `stopped` would lose the table's data.
 
-    This is the case if those nodes keep the table only in memory, and no other node in `up` has a
+    This is the case if those nodes keep the table only in memory, and no other node in `live` has a
     replica.
     """
-    copies = table.copies & up
-    return bool(copies) and copies <= nodes and copies <= table.memory
+    copies = table.copies & live
+    return bool(copies) and copies <= stopped and copies <= table.memory
 
 
 # --- unavailable tables ----------------------------------------------------------------------------
 
 
-def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Iterator[Finding]:
+def find_unavailable_tables(states: NodeStates, stuck: frozenset[NodeId]) -> Iterator[Finding]:
     """Report Mnesia tables that a node can neither read nor write. The usual cause is that the
     newest replica is on an unavailable node.
     """
-    running = _filter_mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(states)
     tables = _all_tables(running)
     refused_by_node = {name: state.refused for name, state in running.items() if state.refused}
     tables_by_holders: dict[tuple[NodeId, ...], set[str]] = {}
@@ -262,13 +262,13 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
         missing = [node for node in missing if any(node in tables[name].copies for name in names)]
     hung = [name for name in missing if name in stuck]
     if missing:
-        stopped = [name for name in missing if name in answers and name not in hung]
+        stopped = [name for name in missing if name in states and name not in hung]
         memory_only = {
             name
             for name in names & {*tables}
             if tables[name].copies <= tables[name].memory & {*missing}
         }
-        shell = shell_language_of(answers[stopped[0]] if stopped else None)
+        shell = shell_language_of(states[stopped[0]] if stopped else None)
         diagnosis = _plan_table_recovery(missing, hung, stopped, len(names), memory_only, shell)
     else:
         diagnosis = _Diagnosis("tables-loading", "Mnesia has not loaded a copy yet")
@@ -314,7 +314,7 @@ def _plan_table_recovery(
         )
     if unavailable == stopped:
         have = "has" if len(stopped) == 1 else "have"
-        start = f"start Mnesia on {joined(stopped)} ({shell.call('mnesia', 'start')})"
+        start = f"start Mnesia on {joined(stopped)} ({shell.format_call('mnesia', 'start')})"
         return _Diagnosis("newest-copy-stopped", "", f"{start}, which {have} {copies}", start)
     gone = [name for name in unavailable if name not in hung and name not in stopped]
     if len(unavailable) == 1 and gone:
@@ -342,11 +342,11 @@ def _replica_recovery_advice(
     return f"{first}; SIGCONT would partition Mnesia", short, first
 
 
-def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> Iterator[Finding]:
+def find_tables_without_majority(states: NodeStates, stuck: frozenset[NodeId]) -> Iterator[Finding]:
     """Report Mnesia tables that reject writes because too few replicas are running. This affects
     only tables that require a majority.
     """
-    running = _filter_mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(states)
     tables_by_node: dict[NodeId, set[str]] = {}
     for node, state in running.items():
         for name, table in state.tables.items():
@@ -361,7 +361,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     cause = f"too few of {'its' if len(names) == 1 else 'their'} copies are reachable"
     missing = _missing_replica_nodes(running)
     hung = [name for name in missing if name in stuck]
-    stopped = [name for name in missing if name in answers and name not in hung]
+    stopped = [name for name in missing if name in states and name not in hung]
     gone = [name for name in missing if name not in hung and name not in stopped]
     step, short_step, first_step = _replica_recovery_advice(gone, hung, stopped)
     yield Finding(
@@ -377,11 +377,11 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     )
 
 
-def _filter_mnesia_nodes(answers: Answers) -> Answers:
-    return {name: state for name, state in answers.items() if state.mnesia_nodes}
+def _filter_mnesia_nodes(states: NodeStates) -> NodeStates:
+    return {name: state for name, state in states.items() if state.mnesia_nodes}
 
 
-def _all_tables(running: Answers) -> dict[str, MnesiaTable]:
+def _all_tables(running: NodeStates) -> dict[str, MnesiaTable]:
     """Return all tables by name. Every node in a schema knows all of the schema's tables."""
     return {name: table for state in running.values() for name, table in state.tables.items()}
 
@@ -398,22 +398,22 @@ def _it_or_them(names: Collection[str]) -> str:
     return "it" if len(names) == 1 else "them"
 
 
-def _missing_replica_nodes(answers: Answers) -> list[NodeId]:
+def _missing_replica_nodes(states: NodeStates) -> list[NodeId]:
     """Return the nodes in Mnesia's schema on which Mnesia is not running."""
-    schema = {name for state in answers.values() if state.mnesia_nodes for name in state.schema}
-    return sorted(schema.difference(n for state in answers.values() for n in state.mnesia_nodes))
+    schema = {name for state in states.values() if state.mnesia_nodes for name in state.schema}
+    return sorted(schema.difference(n for state in states.values() for n in state.mnesia_nodes))
 
 
-def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> Iterator[Finding]:
+def find_missing_replicas(states: NodeStates, unreachable: UnreachableNodes) -> Iterator[Finding]:
     """Yield findings for nodes that have table replicas but no longer run Mnesia. Stuck and dead
     nodes come first.
     """
     refused = (
-        *find_unavailable_tables(answers, unreachable.hung),
-        *find_tables_without_majority(answers, unreachable.hung),
+        *find_unavailable_tables(states, unreachable.hung),
+        *find_tables_without_majority(states, unreachable.hung),
     )
-    missing = {*_missing_replica_nodes(answers)}.difference(*(finding.nodes for finding in refused))
-    still = f"{joined(sorted(answers))} still {'responds' if len(answers) == 1 else 'respond'}"
+    missing = {*_missing_replica_nodes(states)}.difference(*(finding.nodes for finding in refused))
+    still = f"{joined(sorted(states))} still {'responds' if len(states) == 1 else 'respond'}"
     if silent := sorted(missing & unreachable.hung):
         impact = f"{with_verb(silent, 'is', 'are')} paused or hung; {still}"
         restart = f"kill and restart {_it_or_them(silent)}"
@@ -450,17 +450,17 @@ def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> It
         )
 
 
-def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
+def find_stopped_mnesia(states: NodeStates) -> Iterator[Finding]:
     """Yield findings for nodes on which Mnesia has stopped.
 
     While Mnesia runs elsewhere, `find_missing_replicas` covers the nodes in its schema. A node
     outside that schema is assumed to have been removed on purpose, unless Mnesia crashed on it.
     """
-    runs = any(state.mnesia_nodes for state in answers.values())
-    missed = {*_missing_replica_nodes(answers)}
+    runs = any(state.mnesia_nodes for state in states.values())
+    missed = {*_missing_replica_nodes(states)}
     down = {
         name: state.applications
-        for name, state in sorted(answers.items())
+        for name, state in sorted(states.items())
         if not state.mnesia_nodes and name not in missed
         if not runs or MNESIA in state.applications.crashed
     }
@@ -473,7 +473,7 @@ def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
             f"{refused}{location}",
             cause,
             tuple(with_schema),
-            next_step=f"{shell_language_of(answers[with_schema[0]]).call('mnesia', 'start')} on {joined(with_schema)}",
+            next_step=f"{shell_language_of(states[with_schema[0]]).format_call('mnesia', 'start')} on {joined(with_schema)}",
             subcode="mnesia-stopped" if runs else "mnesia-stopped-everywhere",
         )
     if lost := [

@@ -7,14 +7,14 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.engines.erlang.node_details import UNCHECKED_LIBRARIES, ErlangAnswers
+from tui.engines.erlang.node_details import UNCHECKED_LIBRARIES, NodeResponses
 from tui.engines.erlang.replies import SubjectAndReason, format_name_list
 
 OTP_RELEASES: Final = tuple(map(str, range(23, 30)))
 """The releases whose internal tables and function names the readers know."""
 
 
-def find_unknowns(responses: ErlangAnswers) -> Iterator[SubjectAndReason]:
+def find_unsupported_checks(responses: NodeResponses) -> Iterator[SubjectAndReason]:
     """Yield a `(subject, reason)` pair for each library, response or release on a node that no
     check understands.
     """

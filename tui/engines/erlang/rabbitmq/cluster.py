@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from cluster.values.members import NodeId
 from tui.engines.erlang.rabbitmq.state import Broker, Phase, ReplicaSet
-from tui.engines.erlang.replies import Answers, UnreachableNodes
+from tui.engines.erlang.replies import NodeStates, UnreachableNodes
 from tui.engines.findings import connected_components
 
 
@@ -23,7 +23,7 @@ class Availability(NamedTuple):
     """The running brokers whose replica has stopped."""
 
     @property
-    def spare(self) -> int:
+    def spare_replicas(self) -> int:
         """Number of usable replicas that can fail. It is negative if too few are usable."""
         return len(self.usable) - self.needed
 
@@ -31,11 +31,11 @@ class Availability(NamedTuple):
 class BrokerCluster:
     """The responding brokers, and what is known about the members that don't respond."""
 
-    def __init__(self, answers: Answers, unreachable: UnreachableNodes) -> None:
-        self.nodes = answers
+    def __init__(self, states: NodeStates, unreachable: UnreachableNodes) -> None:
+        self.nodes = states
         self.unreachable = unreachable
         self.brokers: Mapping[NodeId, Broker] = {
-            name: state.broker for name, state in sorted(answers.items()) if state.broker
+            name: state.broker for name, state in sorted(states.items()) if state.broker
         }
         lists = {name: self.brokers[name].members for name in self.nodes_in_phase("running")}
         groups = connected_components(
@@ -54,7 +54,7 @@ class BrokerCluster:
     def nodes_in_phase(self, phase: Phase) -> list[NodeId]:
         return [name for name, broker in self.brokers.items() if broker.phase == phase]
 
-    def command(self, tool: str, node: NodeId, action: str) -> str:
+    def format_command(self, tool: str, node: NodeId, action: str) -> str:
         """Format a command line that runs `action` on `node` with the RabbitMQ tool `tool`."""
         long_names = self.nodes[node].distribution.long_names if node in self.nodes else None
         if long_names is None:
@@ -72,7 +72,7 @@ class BrokerCluster:
         )
 
     @cached_property
-    def availability(self) -> list[Availability]:
+    def queue_availability(self) -> list[Availability]:
         """The availability of each queue and Raft group, in alphabetical order."""
         sides: dict[frozenset[NodeId], set[ReplicaSet]] = {}
         for name in self.serving:
@@ -84,7 +84,7 @@ class BrokerCluster:
             for replicas in replica_sets:
                 found = self._availability_among(replicas, peers)
                 key = replicas.virtual_host, replicas.name, replicas.raft_name
-                if key not in best or found.spare > best[key].spare:
+                if key not in best or found.spare_replicas > best[key].spare_replicas:
                     best[key] = found
         return [best[key] for key in sorted(best)]
 

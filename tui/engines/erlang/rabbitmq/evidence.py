@@ -26,12 +26,12 @@ def format_replica_sets(replica_sets: Sequence[ReplicaSet]) -> str:
     return f"{', '.join(labels)} and {remaining:,} more" if remaining else " and ".join(labels)
 
 
-def broker_evidence(cluster: BrokerCluster) -> Evidence:
+def build_health_evidence(cluster: BrokerCluster) -> Evidence:
     """Return the members of the cluster and its requirements. Queues that have the same
     requirement share one entry.
     """
     groups: dict[Requirement, list[ReplicaSet]] = {}
-    for replicas, usable, needed, _ in cluster.availability:
+    for replicas, usable, needed, _ in cluster.queue_availability:
         kind: RequirementKind = "data" if replicas.name else "quorum"
         leader = replicas.leader if replicas.leader in usable and len(usable) > 1 else NOBODY
         key = Requirement(kind, replicas.kind, tuple(sorted(usable)), needed, leader=leader)

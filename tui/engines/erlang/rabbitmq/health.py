@@ -16,9 +16,9 @@ from tui.engines.erlang.rabbitmq.cluster import Availability, BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
-from tui.engines.erlang.replies import Answers
+from tui.engines.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
-from tui.view.format import joined, listed, with_verb
+from tui.view.format import join_spaced, joined, with_verb
 
 
 def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -30,13 +30,13 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_stopped_brokers(cluster)
     yield from _find_refused_clients(cluster)
     yield from _find_missing_members(cluster)
-    yield from _find_separate_brokers(cluster)
+    yield from _find_brokers_outside_cluster(cluster)
     yield from _find_stopped_replicas(cluster)
 
 
-def _link_check(cluster: BrokerCluster, node: NodeId) -> str:
+def _connectivity_advice(cluster: BrokerCluster, node: NodeId) -> str:
     """Return a step that tests whether the other brokers can connect to `node`."""
-    ping = cluster.command("rabbitmq-diagnostics", node, "ping")
+    ping = cluster.format_command("rabbitmq-diagnostics", node, "ping")
     return f"test the network, the firewall and the cookie with {ping} on another broker's host"
 
 
@@ -57,10 +57,10 @@ def _find_partitions(cluster: BrokerCluster) -> Iterator[Finding]:
         )
         if len(sides) < 2:
             continue
-        compare = cluster.command("rabbitmqctl", sides[-1][0], "list_queues")
+        compare = cluster.format_command("rabbitmqctl", sides[-1][0], "list_queues")
         yield Finding(
             "data-diverges",
-            f"RabbitMQ is split by a network partition into {' | '.join(map(listed, sides))}, and "
+            f"RabbitMQ is split by a network partition into {' | '.join(map(join_spaced, sides))}, and "
             "the sides diverge",
             nodes=tuple(name for side in sides for name in side),
             next_step="choose the side to keep before you restart any broker, because a restart "
@@ -78,7 +78,7 @@ def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
         impact, subcode = "RabbitMQ blocks all publishers", f"rabbitmq-{resource}-alarm"
         cause = f"a {resource} alarm is in effect on {joined(nodes)}"
         if resource == "memory":
-            breakdown = cluster.command("rabbitmq-diagnostics", nodes[0], "memory_breakdown")
+            breakdown = cluster.format_command("rabbitmq-diagnostics", nodes[0], "memory_breakdown")
             step = f"let consumers drain the queues, and see what uses memory with {breakdown}"
         elif resource == "disk":
             step = "free disk space there until it exceeds disk_free_limit, but keep RabbitMQ's data files"
@@ -89,7 +89,7 @@ def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
             subcode = "rabbitmq-file-alarm"
         else:
             impact, subcode = "RabbitMQ might block publishers", "rabbitmq-other-alarm"
-            step = cluster.command("rabbitmq-diagnostics", nodes[0], "alarms")
+            step = cluster.format_command("rabbitmq-diagnostics", nodes[0], "alarms")
         yield Finding("writes-refused", impact, cause, nodes, next_step=step, subcode=subcode)
 
 
@@ -109,7 +109,7 @@ def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
             continue
         are_running = len(down) < len(lost)
         exited = sorted(lost & cluster.unreachable.exited)
-        repair = f"start {joined(exited)}" if exited else _link_check(cluster, names[0])
+        repair = f"start {joined(exited)}" if exited else _connectivity_advice(cluster, names[0])
         yield Finding(
             "split" if are_running else "queries-refused",
             f"{subject} cut off from {joined(sorted(lost))}",
@@ -124,7 +124,7 @@ def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
 def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report the queues and Raft groups for which no broker reaches enough replicas."""
     groups: dict[str, list[Availability]] = {}
-    for each in (each for each in cluster.availability if each.spare < 0):
+    for each in (each for each in cluster.queue_availability if each.spare_replicas < 0):
         subcode = "no-queue-majority" if each.replicas.needs_majority else "queue-down"
         groups.setdefault(subcode if each.replicas.name else "no-metadata-majority", []).append(
             each
@@ -171,8 +171,8 @@ def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
         broker = cluster.brokers[name]
         stopped = [
             each.replicas
-            for each in cluster.availability
-            if each.spare >= 0 and name in each.stopped
+            for each in cluster.queue_availability
+            if each.spare_replicas >= 0 and name in each.stopped
         ]
         if broker.impaired.get(KHEPRI) == "stopped":
             yield Finding(
@@ -196,7 +196,9 @@ def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report running Erlang nodes whose broker doesn't serve clients."""
     if stopped := cluster.nodes_in_phase("stopped"):
         # A broker that starts can wait for its peers, so the commands must not run in sequence.
-        commands = " & ".join(cluster.command("rabbitmqctl", n, "start_app") for n in stopped)
+        commands = " & ".join(
+            cluster.format_command("rabbitmqctl", n, "start_app") for n in stopped
+        )
         yield Finding(
             "application-stopped",
             f"RabbitMQ is stopped on {joined(stopped)}",
@@ -221,7 +223,7 @@ def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report running brokers that refuse some or all client connections."""
     for name, broker in cluster.brokers.items():
         if broker.closed_ports and not broker.in_maintenance:
-            resume = cluster.command("rabbitmqctl", name, "resume_listeners")
+            resume = cluster.format_command("rabbitmqctl", name, "resume_listeners")
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ accepts no clients on port {min(broker.closed_ports)} of {name}",
@@ -232,7 +234,9 @@ def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
             )
         if broker.stopped_virtual_hosts:
             first, *others = sorted(broker.stopped_virtual_hosts)
-            restart = cluster.command("rabbitmqctl", name, f"restart_vhost -p {shlex.quote(first)}")
+            restart = cluster.format_command(
+                "rabbitmqctl", name, f"restart_vhost -p {shlex.quote(first)}"
+            )
             more = f" and {len(others):,} more are" if others else " is"
             yield Finding(
                 "queries-refused",
@@ -242,7 +246,9 @@ def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
                 subcode="rabbitmq-vhost-down",
             )
     if drained := [name for name, broker in cluster.brokers.items() if broker.in_maintenance]:
-        revive = " && ".join(cluster.command("rabbitmq-upgrade", n, "revive") for n in drained)
+        revive = " && ".join(
+            cluster.format_command("rabbitmq-upgrade", n, "revive") for n in drained
+        )
         yield Finding(
             "member-away",
             f"RabbitMQ accepts no clients on {joined(drained)}",
@@ -286,13 +292,13 @@ def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
             "member-away",
             f"RabbitMQ is down or unreachable on {joined(silent)}",
             nodes=silent,
-            next_step=f"check that the broker runs, and {_link_check(cluster, silent[0])}",
+            next_step=f"check that the broker runs, and {_connectivity_advice(cluster, silent[0])}",
             short_step="check that the broker runs",
             subcode="rabbitmq-node-down",
         )
 
 
-def _find_separate_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report brokers that the user or another broker lists, but that belong to another cluster."""
     for group in cluster.groups[1:]:
         cause, step = "", "check the peer discovery settings, or correct the address"
@@ -311,9 +317,9 @@ def _find_separate_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
         )
 
 
-def find_blocked_metadata(answers: Answers) -> Iterator[Finding]:
+def find_blocked_metadata(states: NodeStates) -> Iterator[Finding]:
     """Report a lock in the metadata store that blocks changes to queues, exchanges and bindings."""
-    for node in sorted({state.lock.node for state in answers.values() if state.lock}):
+    for node in sorted({state.lock.node for state in states.values() if state.lock}):
         yield Finding(
             "writes-refused",
             "Changes to RabbitMQ's queues, exchanges or bindings hang",

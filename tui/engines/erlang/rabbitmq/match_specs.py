@@ -46,22 +46,22 @@ _STREAM_IDS: Final[Term] = [
 """A match specification that returns each stream's name, and the ID of its replicas' processes."""
 
 
-def _select_queues(table: str, specification: Term) -> tuple[Term, ...]:
-    return Atom(table), specification, QUEUES_MAX + 1
+def _ets_select_args(table: str, match_spec: Term) -> tuple[Term, ...]:
+    return Atom(table), match_spec, QUEUES_MAX + 1
 
 
 MNESIA_QUEUES: Final = (
-    _select_queues("rabbit_durable_queue", _REPLICATED),
-    _select_queues("rabbit_durable_queue", _CLASSIC),
-    _select_queues("rabbit_queue", _CLASSIC),
+    _ets_select_args("rabbit_durable_queue", _REPLICATED),
+    _ets_select_args("rabbit_durable_queue", _CLASSIC),
+    _ets_select_args("rabbit_queue", _CLASSIC),
 )
 """Only `rabbit_queue` has the mirrors, but it omits the queues of a broker that is down."""
 KHEPRI_QUEUES: Final = (
-    _select_queues("rabbit_khepri_queue", _REPLICATED),
-    _select_queues("rabbit_khepri_queue", _CLASSIC),
+    _ets_select_args("rabbit_khepri_queue", _REPLICATED),
+    _ets_select_args("rabbit_khepri_queue", _CLASSIC),
 )
-MNESIA_STREAMS: Final = _select_queues("rabbit_durable_queue", _STREAM_IDS)
-KHEPRI_STREAMS: Final = _select_queues("rabbit_khepri_queue", _STREAM_IDS)
+MNESIA_STREAMS: Final = _ets_select_args("rabbit_durable_queue", _STREAM_IDS)
+KHEPRI_STREAMS: Final = _ets_select_args("rabbit_khepri_queue", _STREAM_IDS)
 STREAM_PROCESSES: Final = (Atom("osiris_server_sup"), Atom("which_children"), 1_000)
 """Arguments of `gen_server:call` that list the local stream replicas. Unlike `which_children/1`, the
 call has a timeout, because the supervisor can be waiting for another broker.

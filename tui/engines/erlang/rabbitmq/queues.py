@@ -29,18 +29,18 @@ def parse_queue(row: object) -> ReplicaSet | None:
             return None
     if queue is None or not queue.members:
         return None
-    return queue._replace(virtual_host=_text(host), name=_text(name))
+    return queue._replace(virtual_host=_decode_text(host), name=_decode_text(name))
 
 
 def _parse_replicas(fields: object) -> ReplicaSet | None:
     match fields:
         case ["rabbit_quorum_queue", (Atom() as raft_name, Atom() as leader), members]:
             return ReplicaSet(
-                "quorum queue", _members(members), NodeId(str(leader)), str(raft_name)
+                "quorum queue", _parse_member_nodes(members), NodeId(str(leader)), str(raft_name)
             )
         case ["rabbit_stream_queue", writer, members]:
             leader = NodeId(str(writer.node)) if isinstance(writer, Pid) else NOBODY
-            return ReplicaSet("stream", _members(members), leader)
+            return ReplicaSet("stream", _parse_member_nodes(members), leader)
         case [Pid() as process, mirrors, synchronized, ("live" | "crashed" | "stopped") as state]:
             nodes = node_names([pid.node for pid in (process, *as_pids(synchronized))])
             kind = "mirrored queue" if as_pids(mirrors) else "classic queue"
@@ -49,32 +49,32 @@ def _parse_replicas(fields: object) -> ReplicaSet | None:
             return None
 
 
-def _members(nodes: Term) -> frozenset[NodeId]:
+def _parse_member_nodes(nodes: Term) -> frozenset[NodeId]:
     """Parse a list of nodes, or the map from node to UID that RabbitMQ 4.3 stores."""
     return node_names([node for node, _ in nodes.pairs] if isinstance(nodes, Map) else nodes)
 
 
-def parse_stream_id(row: object) -> tuple[tuple[str, str], str] | None:
+def parse_stream_name_and_id(row: object) -> tuple[tuple[str, str], str] | None:
     """Return a stream's virtual host and name, and its ID. Return None if the row is unknown."""
     match row:
         case (("resource", bytes(host), "queue", bytes(name)), (bytes() | list()) as stream_id):
-            return (_text(host), _text(name)), _text(stream_id)
+            return (_decode_text(host), _decode_text(name)), _decode_text(stream_id)
         case _:
             return None
 
 
-def parse_stream_process(child: object) -> str | None:
+def running_stream_id(child: object) -> str | None:
     """Return the stream ID of a supervisor's child, an empty string if the child doesn't run, or
     None if its form is unknown.
     """
     match child:
         case ((bytes() | list()) as stream_id, process, _, _):
-            return _text(stream_id) if isinstance(process, Pid) else ""
+            return _decode_text(stream_id) if isinstance(process, Pid) else ""
         case _:
             return None
 
 
-def _text(term: bytes | list[Term]) -> str:
+def _decode_text(term: bytes | list[Term]) -> str:
     return term.decode(errors="replace") if isinstance(term, bytes) else charlist_to_str(term)
 
 
@@ -82,14 +82,18 @@ def parse_raft_group(row: object) -> ReplicaSet | None:
     """Parse a row of `ra_leaderboard`. Return None if its form is unknown."""
     match row:
         case (Atom() as name, leader, [_, *_] as servers):
-            nodes = frozenset(map(_node_of, servers))
+            nodes = frozenset(map(_server_node, servers))
             kind = "metadata store" if name == KHEPRI else "stream coordinator"
-            return None if NOBODY in nodes else ReplicaSet(kind, nodes, _node_of(leader), str(name))
+            return (
+                None
+                if NOBODY in nodes
+                else ReplicaSet(kind, nodes, _server_node(leader), str(name))
+            )
         case _:
             return None
 
 
-def _node_of(server: object) -> NodeId:
+def _server_node(server: object) -> NodeId:
     match server:
         case (_, Atom() as node):
             return NodeId(str(node))
@@ -97,7 +101,7 @@ def _node_of(server: object) -> NodeId:
             return NOBODY
 
 
-def parse_raft_process(row: object) -> tuple[str, Impairment | None] | None:
+def parse_raft_name_and_state(row: object) -> tuple[str, Impairment | None] | None:
     """Return the name and impairment in a row of `ra_state`, or None if the row is unknown."""
     match row:
         case (Atom() as name, _, ("promotable" | "non_voter") as membership):

@@ -18,23 +18,30 @@ from tui.engines.erlang.rabbitmq.match_specs import KHEPRI, STREAM_COORDINATOR
 from tui.engines.erlang.rabbitmq.queues import (
     parse_queue,
     parse_raft_group,
-    parse_raft_process,
-    parse_stream_id,
-    parse_stream_process,
+    parse_raft_name_and_state,
+    parse_stream_name_and_id,
+    running_stream_id,
 )
-from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Impairment, Phase, ReplicaSet, Store
-from tui.engines.erlang.readers.stopped_applications import Ask
+from tui.engines.erlang.rabbitmq.state import (
+    Alarm,
+    Broker,
+    Impairment,
+    MetadataStore,
+    Phase,
+    ReplicaSet,
+)
+from tui.engines.erlang.readers.stopped_applications import CallSender
 from tui.engines.erlang.replies import (
+    as_list,
     charlist_to_str,
     format_term,
-    items,
     node_names,
     parse_ets_select_rows,
     unwrap_ok,
 )
 from tui.engines.erlang.rpc.calls import (
     ALARMS_TIMEOUT_MS,
-    CallAnswer,
+    CallResult,
     RemoteCall,
     eval_program_call,
     whereis,
@@ -54,7 +61,7 @@ _STREAMS: Final = "RabbitMQ's stream replicas"
 _Row = TypeVar("_Row")
 
 
-def _setting(name: str) -> RemoteCall:
+def _get_env_call(name: str) -> RemoteCall:
     return RemoteCall("application", "get_env", (Atom("rabbit"), Atom(name)))
 
 
@@ -65,19 +72,21 @@ _PHASE_CALLS: Final = (
     RemoteCall("rabbit", "is_running"),
     RemoteCall("rabbit", "is_booting"),
     whereis(Atom("rabbit_outside_app_process")),  # Restarts the broker after a partition.
-    _setting("cluster_partition_handling"),
+    _get_env_call("cluster_partition_handling"),
     RemoteCall("ets", "select", match_specs.RAFT_GROUPS),
 )
 _SERVICE_CALLS: Final = (
     RemoteCall("rabbit_alarm", "get_alarms", (ALARMS_TIMEOUT_MS,)),
     eval_program_call(VIRTUAL_HOSTS, []),
     RemoteCall("ets", "select", match_specs.LISTENERS),
-    _setting("tcp_listeners"),
-    _setting("ssl_listeners"),
+    _get_env_call("tcp_listeners"),
+    _get_env_call("ssl_listeners"),
 )
 
 
-async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dict[str, str]]:
+async def read_broker_and_errors(
+    node: NodeId, send_calls: CallSender
+) -> tuple[Broker | None, dict[str, str]]:
     """Read the state of the RabbitMQ broker on a node.
 
     Return the state and a dictionary with the reason for each skipped check. The state is None if
@@ -93,29 +102,31 @@ async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dic
 class _BrokerReader:
     """One read of a broker. Every response that isn't understood is recorded in `skipped`."""
 
-    def __init__(self, node: NodeId, send_calls: Ask) -> None:
+    def __init__(self, node: NodeId, send_calls: CallSender) -> None:
         self._node, self._call = node, send_calls
         self.skipped: dict[str, str] = {}
 
-    def _require(self, subject: str, is_understood: object, reason: str = _UNKNOWN) -> None:
+    def _skip_unless(self, check_name: str, is_understood: object, reason: str = _UNKNOWN) -> None:
         if not is_understood:
-            self.skipped.setdefault(subject, reason)
+            self.skipped.setdefault(check_name, reason)
 
     def _parse_rows(
-        self, subject: str, rows: object, parse: Callable[[Term], _Row | None]
+        self, check_name: str, rows: object, parse: Callable[[Term], _Row | None]
     ) -> list[_Row]:
         parsed = [parse(row) for row in rows] if isinstance(rows, list) else [None]
-        self._require(subject, None not in parsed)
+        self._skip_unless(check_name, None not in parsed)
         return [row for row in parsed if row is not None]
 
     async def read(self, version: str) -> Broker | None:
         running, booting, restarter, handling, raft_rows = await self._call([*_PHASE_CALLS])
         if running not in ("true", "false"):
-            self._require("the state of RabbitMQ", False)
+            self._skip_unless("the state of RabbitMQ", False)
             return None
-        broker = Broker(_phase(running, booting, restarter), store=await self._read_store(version))
+        broker = Broker(
+            _broker_phase(running, booting, restarter), store=await self._read_store_type(version)
+        )
         # The table exists only while the broker runs.
-        raft_rows = raft_rows if broker.phase == "running" else items(raft_rows)
+        raft_rows = raft_rows if broker.phase == "running" else as_list(raft_rows)
         groups = {g.kind: g for g in self._parse_rows(_REPLICAS, raft_rows, parse_raft_group)}
         if broker.store != "khepri":
             groups.pop("metadata store", None)  # Each broker runs a store of its own, unused.
@@ -124,7 +135,7 @@ class _BrokerReader:
             broker = broker._replace(members=khepri.members)
         if broker.phase != "running":
             return broker
-        self._require("the members of the RabbitMQ cluster", broker.members)
+        self._skip_unless("the members of the RabbitMQ cluster", broker.members)
         queues = await self._read_queues(broker.store)
         has_streams = any(queue.kind == "stream" for queue in queues)
         if not has_streams:
@@ -136,17 +147,17 @@ class _BrokerReader:
         # A process that has crashed or lost its files leaves no row in the local leaderboard.
         raft_names |= {KHEPRI} if broker.store == "khepri" else set()
         raft_names |= {STREAM_COORDINATOR} if has_streams else set()
-        impaired = await self._read_impaired(raft_names)
+        impaired = await self._read_impaired_replicas(raft_names)
         impaired |= await self._read_stopped_streams(streams) if streams else {}
-        return await self._with_service(
+        return await self._with_alarms_and_listeners(
             broker._replace(replica_sets=replica_sets, impaired=impaired)
         )
 
-    async def _read_store(self, version: str) -> Store | None:
+    async def _read_store_type(self, version: str) -> MetadataStore | None:
         numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.", version)
         series = tuple(map(int, numbers.groups())) if numbers else ()
         known = "masterless knows {}.{} to {}.{}".format(*OLDEST, *NEWEST)
-        self._require(
+        self._skip_unless(
             f"RabbitMQ {version or 'of an unknown version'}", OLDEST <= series <= NEWEST, known
         )
         if not series:
@@ -154,41 +165,43 @@ class _BrokerReader:
         if series < _FIRST_WITH_KHEPRI:
             return "mnesia"
         (flag,) = await self._call([_KHEPRI_FLAG])
-        stores: dict[str, Store] = {
+        stores: dict[str, MetadataStore] = {
             "true": "khepri",
             "false": "mnesia",
             "state_changing": "migrating",
         }
         return stores.get(flag) if isinstance(flag, Atom) else None
 
-    async def _with_mnesia_cluster(self, broker: Broker, handling: object) -> Broker:
+    async def _with_mnesia_cluster(self, broker: Broker, partition_handling: object) -> Broker:
         """Add the members and the partition handling. Only Mnesia keeps the members' file current."""
         if broker.store is None:
             return broker
         (status,) = await self._call([_MNESIA_MEMBERS])
         members = node_names(status[0] if isinstance(status, tuple) and status else [])
-        match handling:
+        match partition_handling:
             case ("pause_if_all_down" as mode, list(nodes), _):
                 broker = broker._replace(preferred_nodes=node_names(nodes))
             case _:
-                mode = handling
-        self._require("RabbitMQ's partition handling", mode in _PARTITION_HANDLINGS)
+                mode = partition_handling
+        self._skip_unless("RabbitMQ's partition handling", mode in _PARTITION_HANDLINGS)
         return broker._replace(members=members, partition_handling=str(mode))
 
-    async def _read_queues(self, store: Store | None) -> list[ReplicaSet]:
+    async def _read_queues(self, store: MetadataStore | None) -> list[ReplicaSet]:
         uses_mnesia = store in ("mnesia", "migrating")
         selections = match_specs.MNESIA_QUEUES if uses_mnesia else match_specs.KHEPRI_QUEUES
         queues: dict[tuple[str, str], ReplicaSet] = {}
         for response in await self._call([RemoteCall("ets", "select", s) for s in selections]):
             rows = parse_ets_select_rows(response)
             limit = f"only the first {match_specs.QUEUES_MAX:,} are read"
-            self._require(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
+            self._skip_unless(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
             for queue in self._parse_rows(_QUEUES, rows, parse_queue):
                 queues[queue.virtual_host, queue.name] = queue
         if any(queue.kind == "stream" for queue in queues.values()):
             selection = match_specs.MNESIA_STREAMS if uses_mnesia else match_specs.KHEPRI_STREAMS
             (response,) = await self._call([RemoteCall("ets", "select", selection)])
-            ids = self._parse_rows(_STREAMS, parse_ets_select_rows(response), parse_stream_id)
+            ids = self._parse_rows(
+                _STREAMS, parse_ets_select_rows(response), parse_stream_name_and_id
+            )
             queues |= {
                 key: queues[key]._replace(raft_name=id_) for key, id_ in ids if key in queues
             }
@@ -196,26 +209,26 @@ class _BrokerReader:
 
     async def _read_stopped_streams(self, ids: set[str]) -> dict[str, Impairment]:
         call = RemoteCall("gen_server", "call", match_specs.STREAM_PROCESSES)
-        running = self._parse_rows(_STREAMS, (await self._call([call]))[0], parse_stream_process)
+        running = self._parse_rows(_STREAMS, (await self._call([call]))[0], running_stream_id)
         return {} if _STREAMS in self.skipped else dict.fromkeys(ids.difference(running), "stopped")
 
-    async def _read_impaired(self, raft_names: set[str]) -> dict[str, Impairment]:
+    async def _read_impaired_replicas(self, raft_names: set[str]) -> dict[str, Impairment]:
         (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])
         rows = parse_ets_select_rows(response)
         limit = f"only the first {match_specs.REPLICAS_MAX:,} are read"
-        self._require(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
-        processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_process))
+        self._skip_unless(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
+        processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_name_and_state))
         absent = None if _REPLICAS in self.skipped else "stopped"
         return {name: why for name in raft_names if (why := processes.get(name, absent))}
 
-    async def _with_service(self, broker: Broker) -> Broker:
+    async def _with_alarms_and_listeners(self, broker: Broker) -> Broker:
         """Add everything that makes a running broker refuse clients."""
         alarms, virtual_hosts, bound, *settings = await self._call([*_SERVICE_CALLS])
         closed_ports = self._closed_ports(bound, settings)
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
-        is_listening = broker.store == "mnesia" and bool(items(bound)) and not closed_ports
-        self._require(
+        is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
+        self._skip_unless(
             "RabbitMQ's alarms", isinstance(alarms, list), "the alarm handler did not respond"
         )
         return broker._replace(
@@ -228,12 +241,12 @@ class _BrokerReader:
     async def _is_in_maintenance(self) -> bool:
         call = RemoteCall("rabbit_maintenance", "is_being_drained_local_read", (Atom(self._node),))
         (response,) = await self._call([call])
-        self._require("RabbitMQ's maintenance mode", response in ("true", "false"))
+        self._skip_unless("RabbitMQ's maintenance mode", response in ("true", "false"))
         return response == "true"
 
-    def _closed_ports(self, bound: CallAnswer, settings: list[CallAnswer]) -> frozenset[int]:
+    def _closed_ports(self, bound_ports: CallResult, settings: list[CallResult]) -> frozenset[int]:
         subject = "RabbitMQ's listeners"
-        listeners = self._parse_rows(subject, bound, _parse_listener)
+        listeners = self._parse_rows(subject, bound_ports, _parse_port_and_is_open)
         configured = {
             p for s in settings for p in self._parse_rows(subject, unwrap_ok(s), _parse_port)
         }
@@ -250,20 +263,20 @@ class _BrokerReader:
                     n.decode(errors="replace") for n in stopped if isinstance(n, bytes)
                 )
             case _:
-                self._require("RabbitMQ's virtual hosts", False)
+                self._skip_unless("RabbitMQ's virtual hosts", False)
                 return frozenset()
 
 
-def _phase(running: CallAnswer, booting: CallAnswer, restarter: CallAnswer) -> Phase:
+def _broker_phase(running: CallResult, booting: CallResult, restarter_pid: CallResult) -> Phase:
     if running == "true":
         return "running"
     if booting == "true":
         return "starting"
-    return "paused" if isinstance(restarter, Pid) else "stopped"
+    return "paused" if isinstance(restarter_pid, Pid) else "stopped"
 
 
-def _parse_alarms(node: NodeId, response: CallAnswer) -> Iterator[Alarm]:
-    for entry in items(response):
+def _parse_alarms(node: NodeId, response: CallResult) -> Iterator[Alarm]:
+    for entry in as_list(response):
         match entry:
             case (("resource_limit", resource, Atom() as source), _):
                 yield Alarm(format_term(resource), NodeId(str(source)))
@@ -272,7 +285,7 @@ def _parse_alarms(node: NodeId, response: CallAnswer) -> Iterator[Alarm]:
                 yield Alarm(format_term(name), node)
 
 
-def _parse_listener(row: object) -> tuple[int, bool] | None:
+def _parse_port_and_is_open(row: object) -> tuple[int, bool] | None:
     """Return a listener's port, and whether the listener accepts connections."""
     match row:
         case (int(port), (int() | "undefined") as bound):

@@ -9,7 +9,7 @@ from cluster.values.members import NOBODY, NodeId
 
 Phase = Literal["running", "starting", "paused", "stopped"]
 """What a broker is doing. A paused broker has stopped itself to handle a network partition."""
-Store = Literal["mnesia", "khepri", "migrating"]
+MetadataStore = Literal["mnesia", "khepri", "migrating"]
 """The database that holds the cluster's metadata. A migration goes from Mnesia to Khepri."""
 ReplicaKind = Literal[
     "quorum queue", "stream", "classic queue", "mirrored queue",
@@ -59,7 +59,7 @@ class Broker(NamedTuple):
     impaired: Mapping[str, Impairment] = {}
     """The local Raft and stream replicas that aren't usable, by `ReplicaSet.raft_name`."""
     in_maintenance: bool = False
-    store: Store | None = None
+    store: MetadataStore | None = None
     preferred_nodes: frozenset[NodeId] = frozenset()
     """The nodes that `pause_if_all_down` lists."""
     closed_ports: frozenset[int] = frozenset()

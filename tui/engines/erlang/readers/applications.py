@@ -25,15 +25,15 @@ from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.readers.processes import (
-    Run,
+    Evaluator,
+    display_name,
     format_mfa,
     get_registered_name,
     parse_property_list,
-    plain_name,
     resolve_initial_call,
 )
-from tui.engines.erlang.replies import as_pids, items
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
+from tui.engines.erlang.replies import as_list, as_pids
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall, count_children_call
 from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
     DESCRIBED_SUPERVISED,
@@ -66,7 +66,7 @@ supervisor with 10,000 children has about this size, and listing its links takes
 WIDE: Final = 10_000
 """Number of children above which a supervisor's links are not requested."""
 
-Serve: TypeAlias = "Callable[[RemoteCall], Awaitable[CallAnswer | None]]"
+ServerCaller: TypeAlias = "Callable[[RemoteCall], Awaitable[CallResult | None]]"
 """A function that calls one server process. It returns None if the server doesn't respond."""
 
 
@@ -99,7 +99,7 @@ class SupervisionTreeReader:
     its own reader.
     """
 
-    def __init__(self, node: str, evaluate: Run, call_server: Serve) -> None:
+    def __init__(self, node: str, evaluate: Evaluator, call_server: ServerCaller) -> None:
         self._node = node
         self._run = evaluate
         self._serve = call_server
@@ -116,18 +116,18 @@ class SupervisionTreeReader:
         `versions` maps each application to its version, and `process_count` is the node's process count.
         """
         names = list(versions)[:APPLICATIONS_MAX]
-        (masters,) = await self._evaluate(MASTERS, [*map(Atom, names)], 1)
+        (masters,) = await self._eval_lists(MASTERS, [*map(Atom, names)], 1)
         if len(masters) != len(names):
             return ()
         master_pids = [pid if isinstance(pid, Pid) else None for pid in masters]
-        tree = await self._read_levels(as_pids(masters), process_count)
+        tree = await self._read_trees(as_pids(masters), process_count)
         self._track_restarts(tree.processes)
         return tuple(
             RunningApplication(name, versions[name], tuple(self._walk_tree(tree, master)))
             for name, master in zip(names, master_pids, strict=True)
         )
 
-    async def _evaluate(self, program: Term, argument: Term, list_count: int) -> list[list[Term]]:
+    async def _eval_lists(self, program: Term, argument: Term, list_count: int) -> list[list[Term]]:
         """Run an Erlang expression on the node, and return the lists that it produces.
 
         `list_count` is the expected number of lists. If the evaluation fails, all lists are empty.
@@ -135,17 +135,17 @@ class SupervisionTreeReader:
         name = "From" if isinstance(argument, int) else "Some"
         match await self._run(program, [(Atom(name), argument)]):
             case ("value", tuple() as response, _) if len(response) == list_count:
-                return [items(part) for part in response]
+                return [as_list(part) for part in response]
             case _:
                 return [[] for _ in range(list_count)]
 
-    async def _read_levels(self, masters: list[Pid], process_count: int) -> _Tree:
+    async def _read_trees(self, app_masters: list[Pid], process_count: int) -> _Tree:
         """Read the supervision trees below the application masters, one level at a time."""
         tree = _Tree()
-        level: dict[Pid, Pid | None] = dict.fromkeys(masters)
+        level: dict[Pid, Pid | None] = dict.fromkeys(app_masters)
         """The supervisors on the current level, each mapped to its parent."""
-        master_of = {master: master for master in masters}
-        reported = dict.fromkeys(masters, 0)
+        master_of = {master: master for master in app_masters}
+        reported = dict.fromkeys(app_masters, 0)
         for depth in range(DEPTH_MAX):
             links = await self._read_children(level, tree.processes, process_count)
             next_level: dict[Pid, Pid | None] = {}
@@ -173,19 +173,19 @@ class SupervisionTreeReader:
         return tree
 
     async def _read_children(
-        self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], process_count: int
+        self, parent_of: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], process_count: int
     ) -> dict[Pid, _SupervisorChildren]:
-        """Return the children of each supervisor at one depth of the supervision tree. `level` maps
+        """Return the children of each supervisor at one depth of the supervision tree. `parent_of` maps
         each of these supervisors to its parent.
         """
         wide: dict[Pid, _SupervisorChildren] = {}
-        for process in level:
+        for process in parent_of:
             if process in known and known[process].heap > LARGE_HEAP:
                 active = _parse_active_child_count(await self._serve(count_children_call(process)))
                 if not 0 <= active <= WIDE:
                     wide[process] = _SupervisorChildren(active, [])
         if wide:
-            sampled, parents = await self._evaluate(SAMPLED, max(1, process_count // 2), 2)
+            sampled, parents = await self._eval_lists(SAMPLED, max(1, process_count // 2), 2)
             for process, parent in zip(sampled, parents, strict=False):
                 match process, parent:
                     case Pid(), (_, Pid() as supervisor) if supervisor in wide:
@@ -193,31 +193,31 @@ class SupervisionTreeReader:
                             wide[supervisor].first.append(process)
                     case _:
                         pass
-        narrow = [process for process in level if process not in wide]
-        counts, first_links = await self._evaluate(LINKED, [*narrow], 2) if narrow else ([], [])
+        narrow = [process for process in parent_of if process not in wide]
+        counts, first_links = await self._eval_lists(LINKED, [*narrow], 2) if narrow else ([], [])
         narrow_links = {
-            process: self._children_from_links(total, first, level[process])
+            process: self._children_from_links(total, first, parent_of[process])
             for process, total, first in zip(narrow, counts, first_links, strict=False)
         }
         return {
-            process: links for process in level if (links := (wide | narrow_links).get(process))
+            process: links for process in parent_of if (links := (wide | narrow_links).get(process))
         }
 
     def _children_from_links(
-        self, link_count: Term, first: Term, parent: Pid | None
+        self, link_count: Term, links: Term, parent: Pid | None
     ) -> _SupervisorChildren:
         """Derive a supervisor's children from its process links. Links to ports, to remote
         processes and to the supervisor's parent are ignored.
         """
-        local_pids = [pid for pid in as_pids(first) if pid.node == self._node and pid != parent]
-        excluded = max(len(items(first)) - len(local_pids), parent is not None)
+        local_pids = [pid for pid in as_pids(links) if pid.node == self._node and pid != parent]
+        excluded = max(len(as_list(links)) - len(local_pids), parent is not None)
         return _SupervisorChildren(
             link_count - excluded if isinstance(link_count, int) else len(local_pids), local_pids
         )
 
     async def _read_process_details(self, pids: list[Pid]) -> dict[Pid, _Process]:
         """Return the details of the given processes, omitting those that have exited."""
-        infos, initial_calls = await self._evaluate(DESCRIBED_SUPERVISED, [*pids], 2)
+        infos, initial_calls = await self._eval_lists(DESCRIBED_SUPERVISED, [*pids], 2)
         return {
             process: _parse_process(parse_property_list(info), initial_call)
             for process, info, initial_call in zip(pids, infos, initial_calls, strict=False)
@@ -258,21 +258,21 @@ class SupervisionTreeReader:
             yield from self._walk_tree(tree, pid, depth + 1)
 
 
-def _parse_active_child_count(response: CallAnswer | None) -> int:
+def _parse_active_child_count(response: CallResult | None) -> int:
     """Return the number of active children in a `count_children` response, or -1 if it is missing."""
     counts = parse_property_list(response) if isinstance(response, list) else {}
     active = counts.get("active")
     return active if isinstance(active, int) else -1
 
 
-def _parse_process(info: Mapping[str, Term], translated_call: Term) -> _Process:
-    initial_call = resolve_initial_call(info, translated_call)
+def _parse_process(info: Mapping[str, Term], proc_lib_call: Term) -> _Process:
+    initial_call = resolve_initial_call(info, proc_lib_call)
     code, supervises = format_mfa(initial_call), False
     match initial_call:
         case (Atom() as module, Atom() as function, _) if module in SUPERVISORS:
-            code, supervises = plain_name(function), True
+            code, supervises = display_name(function), True
         case (Atom() as module, Atom() as function, _):
-            code = plain_name(module) if function in ("init", "init_it") else code
+            code = display_name(module) if function in ("init", "init_it") else code
             supervises = module == MASTER or module.endswith("_sup")
         case _:
             pass

@@ -20,13 +20,13 @@ from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.terms import ErlangRef, Pid
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.replies import (
-    Answers,
+    NodeStates,
     as_integer,
+    as_list,
     format_term,
-    items,
     parse_ets_select_rows,
 )
-from tui.engines.erlang.rpc.calls import APPLICATION_LOCKS, REGISTRY_LOCK, CallAnswer
+from tui.engines.erlang.rpc.calls import APPLICATION_LOCKS, REGISTRY_LOCK, CallResult
 from tui.engines.erlang.runtime_state import GlobalLock
 from tui.engines.findings import CandidateFinding
 from tui.view.format import counted
@@ -49,14 +49,16 @@ class LockTracker:
         self._clock = clock
         self._first_seen: dict[ErlangRef, float] = {}
 
-    def update(self, registry: CallAnswer, others: CallAnswer) -> tuple[GlobalLock, ...] | None:
+    def update_held_locks(
+        self, registry_lock: CallResult, other_locks: CallResult
+    ) -> tuple[GlobalLock, ...] | None:
         """Return the locks in the responses to `LOCK_CALLS`, or None if they are unreadable."""
-        other_rows = parse_ets_select_rows(others)
-        if not isinstance(registry, list) or other_rows is None:
+        other_rows = parse_ets_select_rows(other_locks)
+        if not isinstance(registry_lock, list) or other_rows is None:
             return None
         now = self._clock()
         locks: dict[ErlangRef, GlobalLock] = {}
-        for row in (*items(registry), *other_rows):
+        for row in (*as_list(registry_lock), *other_rows):
             match row:
                 case (resource, [*_, (Pid() as holder, *_, ErlangRef() as monitor)]):
                     locks[monitor] = GlobalLock(
@@ -72,7 +74,7 @@ class LockTracker:
         return tuple(locks.values())
 
 
-def parse_waiter_count(response: CallAnswer) -> int | None:
+def parse_waiter_count(response: CallResult) -> int | None:
     """Return the result of the program `LOCK_WAITERS`, or None if it failed."""
     match response:
         case ("value", (int(count),), _):
@@ -81,32 +83,32 @@ def parse_waiter_count(response: CallAnswer) -> int | None:
             return None
 
 
-def find_stuck_locks(answers: Answers) -> Iterator[CandidateFinding]:
+def find_stuck_locks(states: NodeStates) -> Iterator[CandidateFinding]:
     """Yield a candidate finding for the `global` lock that blocks other processes, if there is one."""
-    locks = [lock for _, state in sorted(answers.items()) for lock in state.global_locks]
+    locks = [lock for _, state in sorted(states.items()) for lock in state.global_locks]
     locks.sort(key=lambda lock: -lock.held_s)
     if lock := next((each for each in locks if each.is_registry_lock), None):
         impact = "Registrations of global names hang"
         cause = f"{lock.holder} on {lock.node} holds the cluster-wide lock of `global`"
-        yield _stuck_lock_finding(answers, lock, impact, cause, "global-lock-held")
+        yield _stuck_lock_finding(states, lock, impact, cause, "global-lock-held")
     own_locks = [lock for lock in locks if not lock.is_registry_lock]
     resources = {(lock.resource, lock.holder, lock.node) for lock in own_locks}
-    waiters = [state.lock_waiters for state in answers.values()]
+    waiters = [state.lock_waiters for state in states.values()]
     if own_locks and max(waiters) > len(resources):
         lock = own_locks[0]
         impact = f"{sum(waiters):,} processes are waiting for a `global` lock"
         cause = f"{lock.holder} on {lock.node} holds the lock on `{lock.resource}`"
         if len(resources) > 1:
             cause += f", and other processes hold {counted(len(resources) - 1, 'lock')}"
-        yield _stuck_lock_finding(answers, lock, impact, cause, "application-lock-held")
+        yield _stuck_lock_finding(states, lock, impact, cause, "application-lock-held")
 
 
 def _stuck_lock_finding(
-    answers: Answers, lock: GlobalLock, impact: str, cause: str, subcode: str
+    states: NodeStates, lock: GlobalLock, impact: str, cause: str, subcode: str
 ) -> CandidateFinding:
     # The advice is never to kill the holder. It can be a process of `global`, whose exit stops the
     # node.
-    command = shell_language_of(answers.get(lock.node)).format_stack_trace_call(lock.holder)
+    command = shell_language_of(states.get(lock.node)).format_stack_trace_call(lock.holder)
     step = f"to see what it is waiting for, run {command} there"
     finding = Finding(
         "writes-refused", impact, cause, (lock.node,), next_step=step, subcode=subcode

@@ -18,7 +18,7 @@ from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.replies import LabelAndValue, format_name_list, strip_elixir_prefix
 from tui.engines.erlang.rpc import calls as remote_calls
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall
 from tui.view.format import counted
 
 UNKNOWN = -1
@@ -147,7 +147,7 @@ def _shorten_node_names(nodes: tuple[str, ...]) -> list[str]:
     return short if len({*short}) == len(nodes) else list(nodes)
 
 
-def strategy(module: str) -> str:
+def short_strategy_name(module: str) -> str:
     """Return a strategy's module name without libcluster's common prefix."""
     return strip_elixir_prefix(module).removeprefix(STRATEGIES)
 
@@ -169,21 +169,21 @@ SUPERVISOR: Final = (Atom("Elixir.Horde.DynamicSupervisorImpl"), Atom("init"), 1
 TRACKER: Final = (Atom("supervisor"), Atom("Elixir.Phoenix.Tracker"), 1)
 CLUSTER: Final = (Atom("supervisor"), Atom("Elixir.Cluster.Supervisor"), 1)
 SWARM_TABLE: Final = Atom("swarm_registry")
-Ask = Callable[[list[RemoteCall]], Awaitable[list[CallAnswer]]]
-Spell = Callable[[Term], str]
+CallSender = Callable[[list[RemoteCall]], Awaitable[list[CallResult]]]
+TermFormatter = Callable[[Term], str]
 """A function that formats any term as a display name."""
 
 
 class BackoffServerCaller:
     """Calls server processes on a node, and backs off from those that don't respond."""
 
-    def __init__(self, send_calls: Ask, clock: Callable[[], float]) -> None:
+    def __init__(self, send_calls: CallSender, clock: Callable[[], float]) -> None:
         self._call = send_calls
         self._clock = clock
         self._backoff: dict[RemoteCall, tuple[float, float]] = {}
         """For each failed call, the earliest retry time and the current backoff, in seconds."""
 
-    async def call(self, request: RemoteCall) -> CallAnswer | None:
+    async def call(self, request: RemoteCall) -> CallResult | None:
         """Call a server process, and return its response. Return None if the call fails, or is
         skipped because it failed recently.
         """
@@ -205,7 +205,11 @@ class LibraryReader:
     """Reads the cluster libraries of one node for the lifetime of one connection."""
 
     def __init__(
-        self, node: str, send_calls: Ask, clock: Callable[[], float], format_name: Spell
+        self,
+        node: str,
+        send_calls: CallSender,
+        clock: Callable[[], float],
+        format_name: TermFormatter,
     ) -> None:
         self._node = node
         self._call = send_calls
@@ -218,7 +222,7 @@ class LibraryReader:
         """Return the state of the node's cluster libraries. Raises ErlangError if the node doesn't
         respond.
         """
-        candidates = _candidate_names(registered, applications)
+        candidates = _likely_library_processes(registered, applications)
         processes = await read_initial_calls(self._call, self._node, candidates)
         names = {str(name) for name in registered}
         trackers = [name for name, _, initial_call in processes if initial_call == TRACKER]
@@ -256,11 +260,11 @@ class LibraryReader:
                     return ClusterNames(count)
         return ClusterNames(len(entries), len(local_names), tuple(sorted(local_names)[:ASKED_MAX]))
 
-    async def _read_tracker(self, name: Atom, names: Collection[str]) -> Tracker:
+    async def _read_tracker(self, name: Atom, registered: Collection[str]) -> Tracker:
         """Count a tracker's presences. Each shard stores them in an ETS table with the shard's
         name.
         """
-        shards = count_shards(name, names)
+        shards = count_shards(name, registered)
         if shards > SHARDS_MAX:
             return Tracker(str(name), UNKNOWN, UNKNOWN, shards)
         tables = [Atom(f"{name}_shard{n}") for n in range(shards)]
@@ -275,20 +279,24 @@ class LibraryReader:
         for child in children[:ASKED_MAX] if isinstance(children, list) else []:
             match child:
                 case (topology, _, Atom("worker"), [Atom() as module]):  # pyrefly: ignore[bad-match]
-                    topologies.append(Topology(self._format_name(topology), strategy(module)))
+                    topologies.append(
+                        Topology(self._format_name(topology), short_strategy_name(module))
+                    )
                 case _:
                     pass
         return sorted(topologies, key=lambda child: child.name)
 
 
 async def read_initial_calls(
-    send_calls: Ask, node: str, names: list[Atom]
-) -> list[tuple[Atom, Pid, CallAnswer]]:
+    send_calls: CallSender, node: str, names: list[Atom]
+) -> list[tuple[Atom, Pid, CallResult]]:
     """Return the name, the pid and the initial call of each named process that runs on `node`."""
     pids = await send_calls([remote_calls.whereis(name) for name in names])
     named = zip(names, pids, strict=True)
     local = {name: pid for name, pid in named if isinstance(pid, Pid) and pid.node == node}
-    initial_calls = await send_calls([remote_calls.initial_call_of(pid) for pid in local.values()])
+    initial_calls = await send_calls(
+        [remote_calls.initial_call_query(pid) for pid in local.values()]
+    )
     return list(zip(local, local.values(), initial_calls, strict=True))
 
 
@@ -297,7 +305,9 @@ def count_shards(tracker: str, registered: Collection[str]) -> int:
     return next(n for n in range(len(registered) + 1) if f"{tracker}_shard{n}" not in registered)
 
 
-def _candidate_names(registered: Collection[Atom], applications: Collection[str]) -> list[Atom]:
+def _likely_library_processes(
+    registered: Collection[Atom], applications: Collection[str]
+) -> list[Atom]:
     """Return the registered names that might belong to a library, based on each library's naming
     conventions.
     """
@@ -308,7 +318,7 @@ def _candidate_names(registered: Collection[Atom], applications: Collection[str]
     return [Atom(name) for name in dict.fromkeys(name for group in groups for name in group)]
 
 
-def _sum_counts(responses: list[CallAnswer]) -> int:
+def _sum_counts(responses: list[CallResult]) -> int:
     """Return the sum of the responses, or `UNKNOWN` if any of them is not an integer."""
     numbers = [response for response in responses if isinstance(response, int)]
     return sum(numbers) if len(numbers) == len(responses) else UNKNOWN

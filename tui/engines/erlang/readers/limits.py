@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
-from tui.engines.erlang.readers.stopped_applications import pairs
-from tui.engines.erlang.replies import Answers, as_integer, items
-from tui.engines.erlang.rpc.calls import CallAnswer, system
+from tui.engines.erlang.readers.stopped_applications import proplist_items
+from tui.engines.erlang.replies import NodeStates, as_integer, as_list
+from tui.engines.erlang.rpc.calls import CallResult, system_info_call
 from tui.engines.erlang.runtime_state import Resource, ResourceUse
 
 NEAR_LIMIT_PERCENT: Final = 90
@@ -26,9 +26,9 @@ _COUNTED: Final[tuple[tuple[Resource, str], ...]] = (
     ("ports", "port"),
 )
 USAGE_CALLS: Final = tuple(
-    system(f"{prefix}_{item}") for _, prefix in _COUNTED for item in ("count", "limit")
+    system_info_call(f"{prefix}_{item}") for _, prefix in _COUNTED for item in ("count", "limit")
 )
-FILE_LIMIT_CALL: Final = system("check_io")
+FILE_LIMIT_CALL: Final = system_info_call("check_io")
 
 
 class _ResourceLimit(NamedTuple):
@@ -61,16 +61,16 @@ _LIMITS: Final[dict[Resource, _ResourceLimit]] = {
 }
 
 
-def parse_file_limit(response: CallAnswer) -> int:
+def parse_file_limit(response: CallResult) -> int:
     """Parse the node's open file limit from the response to `FILE_LIMIT_CALL`.
 
     Return 0 if the response doesn't contain the limit.
     """
-    settings = (entry for poll_set in items(response) for entry in pairs(poll_set))
+    settings = (entry for poll_set in as_list(response) for entry in proplist_items(poll_set))
     return max((as_integer(value) for key, value in settings if key == "max_fds"), default=0)
 
 
-def parse_usage(responses: Sequence[CallAnswer], file_limit: int = 0) -> tuple[ResourceUse, ...]:
+def parse_usage(responses: Sequence[CallResult], file_limit: int = 0) -> tuple[ResourceUse, ...]:
     """Parse the responses to `USAGE_CALLS`. Return an empty tuple if any response is missing.
 
     Each socket needs both an Erlang port and a file descriptor, so the lower of the port limit and
@@ -93,14 +93,14 @@ def is_low_on_atoms(usage: Sequence[ResourceUse]) -> bool:
     return any(use.resource == "atoms" and use.limit - use.used < ATOM_RESERVE for use in usage)
 
 
-def find_resources_near_limit(answers: Answers) -> Iterator[Finding]:
+def find_resources_near_limit(states: NodeStates) -> Iterator[Finding]:
     """Yield a finding for each nearly exhausted resource on each node.
 
     The findings are sorted by the percentage in use, highest first.
     """
     near = [
         (100 * use.used // use.limit, name, use)
-        for name, state in sorted(answers.items())
+        for name, state in sorted(states.items())
         for use in state.usage
         if use.limit and 100 * use.used >= NEAR_LIMIT_PERCENT * use.limit
     ]

@@ -13,8 +13,8 @@ from typing import Final
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount
-from tui.engines.erlang.rabbitmq.reader import read_broker
+from tui.engines.erlang.node_details import NodeResponses, ProcessCount
+from tui.engines.erlang.rabbitmq.reader import read_broker_and_errors
 from tui.engines.erlang.readers.applications import SupervisionTreeReader
 from tui.engines.erlang.readers.global_locks import LOCK_CALLS, LockTracker, parse_waiter_count
 from tui.engines.erlang.readers.libraries import BackoffServerCaller, LibraryReader
@@ -25,23 +25,23 @@ from tui.engines.erlang.readers.limits import (
     parse_usage,
 )
 from tui.engines.erlang.readers.processes import ProcessReader
-from tui.engines.erlang.readers.stopped_applications import ApplicationStatusReader, pairs
+from tui.engines.erlang.readers.stopped_applications import ApplicationStatusReader, proplist_items
 from tui.engines.erlang.replies import (
     LISTED_MAX,
+    as_atoms,
     as_integer,
+    as_list,
     as_pids,
-    atoms,
     charlist_to_str,
     clamp_integer,
     format_term,
-    items,
-    mnesia_lock,
-    mnesia_tables,
     node_names,
-    versions,
+    parse_app_versions,
+    parse_blocking_lock,
+    parse_mnesia_tables,
 )
 from tui.engines.erlang.rpc import calls as remote_calls
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall
 from tui.engines.erlang.rpc.programs import LOCK_WAITERS, LOCKS, SLICE, TABLES
 from tui.engines.erlang.runtime_state import Distribution
 
@@ -88,16 +88,16 @@ class NodeReader:
     def __init__(
         self,
         name: NodeId,
-        responses: ErlangAnswers,
-        call: Callable[..., Awaitable[list[CallAnswer]]],
+        responses: NodeResponses,
+        call: Callable[..., Awaitable[list[CallResult]]],
         clock: Callable[[], float],
     ) -> None:
         self.name, self.responses, self._call, self._clock = name, responses, call, clock
         self.connects_all = True
-        self.processes = ProcessReader(self._run)
+        self.processes = ProcessReader(self._evaluate)
         self._libraries = LibraryReader(name, call, clock, format_term)
         servers = BackoffServerCaller(lambda requests: call(requests, PROCESSES_WITHIN_S), clock)
-        self._trees = SupervisionTreeReader(name, self._run, servers.call)
+        self._trees = SupervisionTreeReader(name, self._evaluate, servers.call)
         self._locks = LockTracker(clock)
         self._due: dict[str, float] = {}
         self._file_limit = 0
@@ -109,12 +109,12 @@ class NodeReader:
         self._wait_for_trees_until = inf
         self._scan_interval_s = PROCESSES_EVERY_S
 
-    def record_check(self, subject: str, is_done: bool, reason: str = _NO_RESULT) -> None:
+    def record_check(self, check_name: str, has_data: bool, skip_reason: str = _NO_RESULT) -> None:
         """Record whether the data for a health check could be read."""
-        if is_done:
-            self.responses.skipped.pop(subject, None)
+        if has_data:
+            self.responses.skipped.pop(check_name, None)
         else:
-            self.responses.skipped[subject] = reason
+            self.responses.skipped[check_name] = skip_reason
 
     @property
     def is_first_scan_running(self) -> bool:
@@ -134,7 +134,7 @@ class NodeReader:
             scan_task.cancel()
             await asyncio.wait([scan_task])
 
-    async def _run(self, expression: Term, variables: list[Term]) -> CallAnswer:
+    async def _evaluate(self, expression: Term, variables: list[Term]) -> CallResult:
         request = remote_calls.eval_program_call(expression, variables)
         return (await self._call([request], PROCESSES_WITHIN_S))[0]
 
@@ -144,11 +144,11 @@ class NodeReader:
         A read that times out is retried after a longer interval.
         """
         try:
-            await self._count_lock_waiters()
+            await self._update_lock_waiter_count()
             if self.is_due("tables", SLOW_POLL_EVERY_S):
                 await self._read_ets_tables()
             previous = self.responses.busiest
-            self.responses.busiest = await self.processes.read(self.responses.processes)
+            self.responses.busiest = await self.processes.read_busiest(self.responses.processes)
             self.responses.waits = self.processes.waits
             self._record_scan_coverage(bool(previous))
             self._scan_interval_s = PROCESSES_EVERY_S
@@ -170,23 +170,23 @@ class NodeReader:
             self._due["trees"] = self._clock() + PROCESSES_RETRY_S
         self._scanned = True
 
-    def _record_scan_coverage(self, had_result: bool) -> None:
+    def _record_scan_coverage(self, has_earlier_scan: bool) -> None:
         """Record whether the process scans have examined every process on the node at least once.
 
         One scan without a result is normal after the number of processes has shrunk.
         """
         if not self.responses.busiest:
-            self.record_check(_QUEUES, had_result)
+            self.record_check(_QUEUES, has_earlier_scan)
             return
         self._scanned_count += SLICE
         reason = f"only {self._scanned_count:,} processes have been examined so far"
         self.record_check(_QUEUES, self._scanned_count >= self.responses.processes, reason)
 
-    async def _count_lock_waiters(self) -> None:
+    async def _update_lock_waiter_count(self) -> None:
         """Count the processes that wait for a `global` lock, if an application holds one."""
         count: int | None = 0
         if any(not lock.is_registry_lock for lock in self.responses.global_locks):
-            count = parse_waiter_count(await self._run(LOCK_WAITERS, []))
+            count = parse_waiter_count(await self._evaluate(LOCK_WAITERS, []))
         self.responses.lock_waiters = count or 0
         self.record_check("the processes that wait for `global` locks", count is not None)
 
@@ -203,7 +203,7 @@ class NodeReader:
         names = ("otp_release", "version", "process_limit", "schedulers_online", "start_time")
         responses = await self._call(
             [
-                *map(remote_calls.system, names),
+                *map(remote_calls.system_info_call, names),
                 remote_calls.TIME_OFFSET,
                 remote_calls.TICK_TIME,
                 *CONNECT_ALL_CALLS,
@@ -226,12 +226,12 @@ class NodeReader:
         (started_at,) = await self._call([remote_calls.to_microseconds_call(start_time)])
         state.started_at = as_integer(started_at)
 
-    async def read_applications(self, stopped: ApplicationStatusReader) -> None:
+    async def read_applications(self, status_reader: ApplicationStatusReader) -> None:
         state = self.responses
-        state.broker, state.broker_skipped = await read_broker(self.name, self._call)
-        running = versions((await self._call([remote_calls.APPLICATIONS]))[0])
+        state.broker, state.broker_skipped = await read_broker_and_errors(self.name, self._call)
+        running = parse_app_versions((await self._call([remote_calls.APPLICATIONS]))[0])
         state.applications = running or state.applications
-        applications = await stopped.read()
+        applications = await status_reader.read()
         state.application_states = applications or state.application_states
         self.record_check("the applications", applications is not None and bool(running))
 
@@ -241,11 +241,11 @@ class NodeReader:
         usage = parse_usage(counts, self._file_limit)
         state.usage = usage or state.usage
         self.record_check("the limits of atoms, processes and ports", bool(usage))
-        locks = self._locks.update(registry_lock, other_locks)
+        locks = self._locks.update_held_locks(registry_lock, other_locks)
         state.global_locks = locks or ()
         self.record_check("the `global` locks", locks is not None)
 
-    async def read_registries(self, on_registered: Callable[[CallAnswer], None]) -> None:
+    async def read_registries(self, on_registered: Callable[[CallResult], None]) -> None:
         """Read the global names, the process groups and the state of cluster libraries."""
         state = self.responses
         tables = remote_calls.NAMES_TABLE, remote_calls.GROUPS_TABLE, remote_calls.LOST_TABLE
@@ -254,14 +254,14 @@ class NodeReader:
         )
         if 0 < as_integer(lost) <= COUNTED_MAX:
             pairs = (await self._call([remote_calls.LOST]))[0]
-            state.lost = frozenset(tuple(node_names(pair)) for pair in items(pairs))
-        registered_names = atoms(registered)
+            state.lost = frozenset(tuple(node_names(pair)) for pair in as_list(pairs))
+        registered_names = as_atoms(registered)
         self.record_check("the cluster libraries", bool(registered_names))
         on_registered(registered)
-        state.names_total, state.names = await self._read_name_counts(
+        state.names_total, state.names = await self._read_total_and_counts(
             names, remote_calls.NAMES, remote_calls.global_whereis_call
         )
-        state.groups_total, state.groups = await self._read_name_counts(
+        state.groups_total, state.groups = await self._read_total_and_counts(
             groups, remote_calls.GROUPS, remote_calls.group_members_call
         )
         state.libraries = await self._libraries.read(registered_names, state.applications)
@@ -271,9 +271,11 @@ class NodeReader:
         state = self.responses
         state.ports, state.ports_max, word_size = map(
             as_integer,
-            await self._call([*map(remote_calls.system, ("port_count", "port_limit", "wordsize"))]),
+            await self._call(
+                [*map(remote_calls.system_info_call, ("port_count", "port_limit", "wordsize"))]
+            ),
         )
-        match await self._run(TABLES, []):
+        match await self._evaluate(TABLES, []):
             case ("value", (int(count), list(largest_rows)), _):
                 state.tables = as_integer(count)
                 named = [
@@ -300,10 +302,12 @@ class NodeReader:
                 remote_calls.MNESIA_ELSEWHERE, remote_calls.MNESIA_WAITING,
             ]
         )  # fmt: skip
-        state.mnesia_nodes = tuple(sorted(node_names(items(nodes)[0] if items(nodes) else [])))
+        state.mnesia_nodes = tuple(sorted(node_names(as_list(nodes)[0] if as_list(nodes) else [])))
         state.mnesia_schema = tuple(sorted(node_names(schema)))
-        state.mnesia_tables = len(atoms(tables))
-        reads = {str(table): node for table, node in pairs(elsewhere) if isinstance(node, Atom)}
+        state.mnesia_tables = len(as_atoms(tables))
+        reads = {
+            str(table): node for table, node in proplist_items(elsewhere) if isinstance(node, Atom)
+        }
         state.mnesia_refused = frozenset(table for table, node in reads.items() if node == NOWHERE)
         state.mnesia_reads = {t: NodeId(node) for t, node in reads.items() if node != NOWHERE}
         is_read = all((state.mnesia_nodes, state.mnesia_schema, state.mnesia_tables))
@@ -312,8 +316,8 @@ class NodeReader:
             reason = f"more than {WAITING_MAX:,} transactions are waiting"
             self.record_check(_MNESIA_LOCKS, False, reason)
         else:
-            locks = await self._run(LOCKS, []) if as_integer(waiting) else []
-            state.mnesia_lock = mnesia_lock(locks)
+            locks = await self._evaluate(LOCKS, []) if as_integer(waiting) else []
+            state.mnesia_lock = parse_blocking_lock(locks)
             has_result = isinstance(locks, tuple) and locks[:1] == ("value",)
             self.record_check(_MNESIA_LOCKS, waiting == 0 or has_result)
         if state.mnesia_tables > MNESIA_TABLES_MAX:
@@ -322,11 +326,16 @@ class NodeReader:
             self.record_check(_MNESIA_REPLICAS, False, reason)
         elif self.is_due("copies", COPIES_EVERY_S):
             (copies,) = await self._call([remote_calls.MNESIA_COPIES])
-            state.mnesia_copies = mnesia_tables(copies)
-            self.record_check(_MNESIA_REPLICAS, bool(pairs(copies)))  # The schema is a table too.
+            state.mnesia_copies = parse_mnesia_tables(copies)
+            self.record_check(
+                _MNESIA_REPLICAS, bool(proplist_items(copies))
+            )  # The schema is a table too.
 
-    async def _read_name_counts(
-        self, count: CallAnswer, list_call: RemoteCall, lookup_call: Callable[[Term], RemoteCall]
+    async def _read_total_and_counts(
+        self,
+        table_size: CallResult,
+        list_call: RemoteCall,
+        lookup_call: Callable[[Term], RemoteCall],
     ) -> tuple[int, tuple[ProcessCount, ...] | None]:
         """Count the node's global names or process groups. Return the total, and the number of
         processes for each of the first few.
@@ -334,8 +343,8 @@ class NodeReader:
         The process counts are None if the node can't list the names, and empty if there are too
         many names.
         """
-        if as_integer(count) > COUNTED_MAX:
-            return as_integer(count), ()
+        if as_integer(table_size) > COUNTED_MAX:
+            return as_integer(table_size), ()
         (response,) = await self._call([list_call])
         if not isinstance(response, list):
             return 0, None
@@ -359,7 +368,7 @@ def _parse_table_sizes(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
                 pass
 
 
-def _parse_distribution(long_names: CallAnswer, protocol_flag: CallAnswer) -> Distribution:
+def _parse_distribution(long_names: CallResult, protocol_flag: CallResult) -> Distribution:
     settings = Distribution(long_names == "true" if long_names in ("true", "false") else None)
     match protocol_flag:
         case ("ok", [[protocol, *_], *_]):

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.syntax import format_pid
-from tui.engines.erlang.replies import items
+from tui.engines.erlang.replies import as_list
 from tui.engines.erlang.rpc.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
 
 ELIXIR: Final = "Elixir."
@@ -54,9 +54,9 @@ WATCHED_MAX: Final = 8
 """Maximum number of mailboxes that are sampled at the same time."""
 CALLS: Final = "gen:do_call/4"
 """The current function of a process that is waiting for a server's reply."""
-Target: TypeAlias = "Pid | tuple[Atom, Atom]"
+ProcessRef: TypeAlias = "Pid | tuple[Atom, Atom]"
 """A process, given by its pid or by its registered name and node."""
-Run = Callable[[Term, list[Term]], Awaitable[object]]
+Evaluator = Callable[[Term, list[Term]], Awaitable[object]]
 """A function that evaluates a program with the bindings `[{Name, Value}, ...]`, and returns
 `{value, Result, Bindings}`.
 """
@@ -67,7 +67,7 @@ class ProcessReader:
     portion of the processes.
     """
 
-    def __init__(self, evaluate: Run) -> None:
+    def __init__(self, evaluate: Evaluator) -> None:
         self._run = evaluate
         self._offset = 1
         self._top_rates: dict[Pid, int] = {}
@@ -77,7 +77,7 @@ class ProcessReader:
         self.waits: Mapping[str, frozenset[str]] = {}
         """The servers that each stuck process is waiting for, as "NODE PROCESS" or "NODE NAME"."""
 
-    async def read(self, process_count: int) -> tuple[ProcessRow, ...]:
+    async def read_busiest(self, process_count: int) -> tuple[ProcessRow, ...]:
         """Return the `TOP` processes by each metric. `process_count` is the node's process count."""
         response = await self._run(BUSIEST, [(Atom("From"), self._offset)])
         match response:
@@ -92,10 +92,10 @@ class ProcessReader:
                 return ()
         self._offset = self._offset + SLICE if self._offset + SLICE <= process_count else 1
         seconds = max(1, end - start) / 1e6
-        queue_lengths = {process: value for value, process in _ranked_processes(queues)}
-        rates = {process: 0 for _, process in _ranked_processes([*queues, *memory])}
+        queue_lengths = {process: value for value, process in _values_and_pids(queues)}
+        rates = {process: 0 for _, process in _values_and_pids([*queues, *memory])}
         rates |= {
-            process: round(max(0, value) / seconds) for value, process in _ranked_processes(work)
+            process: round(max(0, value) / seconds) for value, process in _values_and_pids(work)
         }
         self._top_rates |= rates
         self._top_rates.pop(evaluator, None)
@@ -136,7 +136,7 @@ class ProcessReader:
         backlogged = [
             p
             for p, row in rows.items()
-            if row.queue >= (SERVER_BACKLOG if is_server(row) else PROCESS_BACKLOG)
+            if row.queue >= (SERVER_BACKLOG if is_otp_server(row) else PROCESS_BACKLOG)
         ]
         backlogged = sorted(backlogged, key=lambda pid: -rows[pid].queue)[:WATCHED_MAX]
         self.is_sampling = bool(backlogged)
@@ -147,7 +147,7 @@ class ProcessReader:
             match await self._run(WATCHED, [(Atom("Some"), list(backlogged))]):
                 case ("value", (int(start), int(end), list(lengths)), _) if end > start:
                     for sample in lengths:
-                        for history, length in zip(samples, items(sample), strict=False):
+                        for history, length in zip(samples, as_list(sample), strict=False):
                             history.append(length if isinstance(length, int) else -1)
                 case _:
                     return {}
@@ -168,7 +168,7 @@ class ProcessReader:
                     queue_not_shrinking=history[-1] >= history[0],
                     queue_grew=longer,
                     consumed_nothing=not taken
-                    and (longer or history[-1] >= LONG_QUEUE or is_server(rows[process])),
+                    and (longer or history[-1] >= LONG_QUEUE or is_otp_server(rows[process])),
                     consumed_per_s=taken * 1e6 / elapsed_us if taken >= 0 else -1.0,
                 )
         return measured
@@ -191,7 +191,7 @@ class ProcessReader:
                 return {}
 
 
-def parse_monitors(entries: list[Term]) -> Iterator[Target]:
+def parse_monitors(entries: list[Term]) -> Iterator[ProcessRef]:
     """Yield the process in each entry of `[{process, Pid | {Name, Node}}, ...]`."""
     for entry in entries:
         match entry:
@@ -203,11 +203,11 @@ def parse_monitors(entries: list[Term]) -> Iterator[Target]:
                 pass
 
 
-def _format_target(target: Target) -> str:
+def _format_target(target: ProcessRef) -> str:
     """Format a process as "NODE PROCESS" or "NODE NAME"."""
     if isinstance(target, Pid):
         return f"{target.node} {format_pid(target)}"
-    return f"{target[1]} {plain_name(target[0])}"
+    return f"{target[1]} {display_name(target[0])}"
 
 
 def _has_enough_samples(row: ProcessRow, lengths: Sequence[int]) -> bool:
@@ -218,16 +218,18 @@ def _has_enough_samples(row: ProcessRow, lengths: Sequence[int]) -> bool:
     """
     taken = sum(max(0, previous - current) for previous, current in pairwise(lengths))
     return (
-        taken >= HANDLED_MIN or min(lengths) < 0 or not (is_server(row) or lengths[-1] > lengths[0])
+        taken >= HANDLED_MIN
+        or min(lengths) < 0
+        or not (is_otp_server(row) or lengths[-1] > lengths[0])
     )
 
 
-def estimate_handled_messages(lengths: Sequence[int]) -> float:
+def estimate_handled_messages(queue_lengths: Sequence[int]) -> float:
     """Estimate how many messages a process handled, given samples of its queue length.
 
     Return -1 if messages arrived too often for an estimate.
     """
-    steps = [current - previous for previous, current in pairwise(lengths)]
+    steps = [current - previous for previous, current in pairwise(queue_lengths)]
     taken = -sum(step for step in steps if step < 0)
     unchanged = steps.count(0)
     increases = sum(1 for step in steps if step > 0)
@@ -239,7 +241,7 @@ def estimate_handled_messages(lengths: Sequence[int]) -> float:
     return taken / visible_fraction
 
 
-def is_server(row: ProcessRow) -> bool:
+def is_otp_server(row: ProcessRow) -> bool:
     """Return whether the process was started as an OTP server, which handles every message."""
     return row.initial_call.startswith("supervisor:") or row.initial_call.endswith(
         (":init/1", ".init/1", "gen_event:init_it/6")
@@ -254,7 +256,7 @@ KINDS: Final[tuple[Callable[[ProcessRow], int], ...]] = (
 """The metrics by which processes are ranked."""
 
 
-def _ranked_processes(entries: list[Term]) -> Iterator[tuple[int, Pid]]:
+def _values_and_pids(entries: list[Term]) -> Iterator[tuple[int, Pid]]:
     """Yield (value, pid) for each `{{Item, Value}, Pid}` or `{Value, Pid}`, skipping processes that
     have exited.
     """
@@ -273,21 +275,23 @@ def parse_property_list(info: list[Term]) -> dict[str, Term]:
     }
 
 
-def resolve_initial_call(info: Mapping[str, Term], translated_call: Term) -> Term:
+def resolve_initial_call(info: Mapping[str, Term], proc_lib_call: Term) -> Term:
     """Return the function with which a process started. The value that `proc_lib` recorded takes
     precedence.
     """
-    is_unknown = translated_call == UNKNOWN_INITIAL_CALL
-    return info.get("initial_call", translated_call) if is_unknown else translated_call
+    is_unknown = proc_lib_call == UNKNOWN_INITIAL_CALL
+    return info.get("initial_call", proc_lib_call) if is_unknown else proc_lib_call
 
 
 def get_registered_name(info: Mapping[str, Term]) -> str:
     """Return a process's registered name, or an empty string if it has none."""
     name = info.get("registered_name")
-    return plain_name(name) if isinstance(name, Atom) else ""
+    return display_name(name) if isinstance(name, Atom) else ""
 
 
-def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate: int) -> ProcessRow:
+def _parse_process_row(
+    process: Pid, info: list[Term], initial_call: Term, reductions_per_s: int
+) -> ProcessRow:
     properties = parse_property_list(info)
     queue, memory = (properties.get(item) for item in ("message_queue_len", "memory"))
     return ProcessRow(
@@ -297,7 +301,7 @@ def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate:
         now=format_mfa(properties.get("current_function")),
         queue=queue if isinstance(queue, int) else 0,
         memory=memory if isinstance(memory, int) else 0,
-        reductions=rate,
+        reductions=reductions_per_s,
     )
 
 
@@ -306,10 +310,10 @@ def format_mfa(term: Term | None) -> str:
     match term:
         case (Atom() as module, Atom() as function, int(arity)):
             dot = "." if module.startswith(ELIXIR) else ":"
-            return f"{plain_name(module)}{dot}{function}/{arity}"
+            return f"{display_name(module)}{dot}{function}/{arity}"
         case _:
             return ""
 
 
-def plain_name(name: Atom) -> str:
+def display_name(name: Atom) -> str:
     return name.removeprefix(ELIXIR)[:NAME_MAX]

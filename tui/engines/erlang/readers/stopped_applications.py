@@ -24,9 +24,9 @@ from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rpc import calls as remote_calls
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall
 
-Ask = Callable[[list[RemoteCall]], Awaitable[list[CallAnswer]]]
+CallSender = Callable[[list[RemoteCall]], Awaitable[list[CallResult]]]
 TOOLS: Final = frozenset(
     {
         *("common_test", "debugger", "dialyzer", "edoc", "et", "eunit", "ex_unit", "hex", "iex"),
@@ -70,7 +70,7 @@ class ApplicationStatusReader:
     before, even after the node restarts.
     """
 
-    def __init__(self, node: str, send_calls: Ask) -> None:
+    def __init__(self, node: str, send_calls: CallSender) -> None:
         self._node = node
         self._call = send_calls
         self._seen_running: tuple[str, ...] = ()
@@ -87,10 +87,10 @@ class ApplicationStatusReader:
                 remote_calls.PERMISSIONS,
             ]
         )
-        sections = {str(key): value for key, value in pairs(info)}
+        sections = {str(key): value for key, value in proplist_items(info)}
         if not {"loaded", "started", "running"} <= {*sections}:
             return None
-        running = dict(pairs(sections["running"]))
+        running = dict(proplist_items(sections["running"]))
         runs = [str(name) for name, process in running.items() if isinstance(process, Pid)]
         elsewhere = _parse_application_names(_unwrap_setting(distributed)) | {
             str(name) for name, location in running.items() if isinstance(location, tuple)
@@ -99,10 +99,14 @@ class ApplicationStatusReader:
         starting = _parse_application_names(sections.get("starting", []))
         waiting = starting | _parse_application_names(sections.get("start_p_false", []))
         waiting |= {
-            str(name) for name, allowed in pairs(_unwrap_setting(permitted)) if allowed == "false"
+            str(name)
+            for name, allowed in proplist_items(_unwrap_setting(permitted))
+            if allowed == "false"
         }
         active = {*map(str, running)} | waiting
-        started = {str(name): start_type for name, start_type in pairs(sections["started"])}
+        started = {
+            str(name): start_type for name, start_type in proplist_items(sections["started"])
+        }
         crashed = {
             name for name, start_type in started.items() if start_type == "temporary"
         } - active
@@ -112,7 +116,7 @@ class ApplicationStatusReader:
         stopped = tuple(name for name in ran if name not in active and name not in started)
         left_code = set[str]()
         if mode == "interactive" and "mix" not in active:
-            left_code = await self._filter_callback_loaded(
+            left_code = await self._apps_with_loaded_module(
                 sorted(idle.difference(stopped))[:SOUGHT_MAX]
             )
         self._seen_running = tuple(
@@ -129,9 +133,11 @@ class ApplicationStatusReader:
             schema_kept=has_schema,
         )
 
-    async def _filter_callback_loaded(self, names: list[str]) -> set[str]:
+    async def _apps_with_loaded_module(self, names: list[str]) -> set[str]:
         """Return the given applications whose callback module is loaded."""
-        modules = await self._call([remote_calls.callback_module_of(Atom(name)) for name in names])
+        modules = await self._call(
+            [remote_calls.callback_module_call(Atom(name)) for name in names]
+        )
         callback_modules = {
             name: callback[0]
             for name, response in zip(names, modules, strict=True)
@@ -162,7 +168,7 @@ class ApplicationStatusReader:
         return exists == "true"
 
 
-def pairs(response: CallAnswer) -> list[tuple[Atom, Term]]:
+def proplist_items(response: CallResult) -> list[tuple[Atom, Term]]:
     """Return the first two elements of each tuple in a list, skipping tuples that don't start with
     an atom.
     """
@@ -173,11 +179,11 @@ def pairs(response: CallAnswer) -> list[tuple[Atom, Term]]:
     ]
 
 
-def _parse_application_names(response: CallAnswer) -> frozenset[str]:
-    return frozenset(str(name) for name, _ in pairs(response))
+def _parse_application_names(response: CallResult) -> frozenset[str]:
+    return frozenset(str(name) for name, _ in proplist_items(response))
 
 
-def _unwrap_setting(response: CallAnswer) -> Term:
+def _unwrap_setting(response: CallResult) -> Term:
     """Return the value in `{ok, Value}`, or an empty list if the setting is undefined."""
     return response[1] if isinstance(response, tuple) and len(response) == 2 else []
 
@@ -191,9 +197,9 @@ def _term_to_text(value: Term) -> str:
     )
 
 
-def _mnesia_flag_value(groups: Term, name: str) -> str:
+def _mnesia_flag_value(flags: Term, name: str) -> str:
     """Return the value of the command-line flag `-mnesia NAME VALUE`, without its quotes."""
-    for group in groups if isinstance(groups, list) else []:
+    for group in flags if isinstance(flags, list) else []:
         arguments = (
             [_term_to_text(argument) for argument in group] if isinstance(group, list) else []
         )

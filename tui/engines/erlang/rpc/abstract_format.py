@@ -65,9 +65,9 @@ def fun_reference_expr(module: str, function: str, arity: int) -> Term:
     return (Atom("fun"), 1, reference)
 
 
-def length_expr(name: str) -> Term:
-    """Return an expression for the length of the list variable `name`."""
-    return call("erlang", "length", variable(name))
+def length_expr(list_var: str) -> Term:
+    """Return an expression for the length of the list variable `list_var`."""
+    return call("erlang", "length", variable(list_var))
 
 
 def take_expr(items: Term, count: int) -> Term:
@@ -93,37 +93,37 @@ def build_program(steps: Sequence[tuple[str, Term]], result_names: Sequence[str]
     return (Atom("call"), 1, (Atom("fun"), 1, (Atom("clauses"), [clause])), [])
 
 
-def repeated(term: Constant) -> Term:
+def repeat_expr(term: Constant) -> Term:
     """Return an expression for a list that repeats the term once per process."""
     return call("lists", "duplicate", variable("Count"), literal(term))
 
 
-def process_info(item: str) -> Term:
+def process_info_expr(item: str) -> Term:
     """Build an Erlang expression that calls `process_info` for one item on each process. The result
     for a process is `{Item, Value}`, or `undefined` if the process has exited.
     """
-    return map_expr("erlang", "process_info", variable("Some"), repeated(Atom(item)))
+    return map_expr("erlang", "process_info", variable("Some"), repeat_expr(Atom(item)))
 
 
-def process_values(item: str, default: Constant = 0) -> Term:
+def info_values_expr(item: str, default: Constant = 0) -> Term:
     """Return an expression for each process's value of `item`, or `default` for a process that has
     exited.
 
     The default is applied with `max`, because any tuple compares greater than the atom `undefined`.
     """
-    defaults = repeated((Atom(item), default))
-    infos = map_expr("erlang", "max", process_info(item), defaults)
-    return map_expr("erlang", "element", repeated(2), infos)
+    defaults = repeat_expr((Atom(item), default))
+    infos = map_expr("erlang", "max", process_info_expr(item), defaults)
+    return map_expr("erlang", "element", repeat_expr(2), infos)
 
 
-def tuple_elements_expr(index: int, name: str) -> Term:
+def tuple_elements_expr(index: int, list_var: str) -> Term:
     """Return an expression that extracts the element at `index` from each tuple in the list
-    variable `name`.
+    variable `list_var`.
     """
-    return map_expr("erlang", "element", repeated(index), variable(name))
+    return map_expr("erlang", "element", repeat_expr(index), variable(list_var))
 
 
-def selected(items: Term, specification: Constant) -> Term:
+def select_expr(items: Term, match_spec: Constant) -> Term:
     """Return an expression that filters and transforms a list with a match specification."""
-    compiled = call("ets", "match_spec_compile", literal(specification))
+    compiled = call("ets", "match_spec_compile", literal(match_spec))
     return call("ets", "match_spec_run", items, compiled)

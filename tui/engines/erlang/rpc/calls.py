@@ -53,14 +53,14 @@ class NoAnswer:
 NO_ANSWER: Final = NoAnswer()
 UNREAD: Final = NoAnswer()
 """The result of a call whose response has an unknown term type or exceeds the decoder's limits."""
-CallAnswer: TypeAlias = "Term | NoAnswer"
+CallResult: TypeAlias = "Term | NoAnswer"
 
 
 class ForbiddenError(Exception):
     """Raised for a call that is not on the allow list. It indicates a bug in masterless."""
 
 
-def _allow_last_argument(*names: str) -> tuple[Arguments, ...]:
+def _allowed_last_atoms(*names: str) -> tuple[Arguments, ...]:
     """Return an allow-list entry that requires the last argument to be one of the given atoms."""
     return tuple((Atom(name),) for name in names)
 
@@ -157,10 +157,10 @@ APPLICATION_LOCKS: Final = RemoteCall("ets", "select", (*_lock_query_arguments("
 ALARMS_TIMEOUT_MS: Final = 1_000
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
-    ("erlang", "nodes", 1): _allow_last_argument("known", "connected"),
-    ("erlang", "statistics", 1): _allow_last_argument("run_queue"),
+    ("erlang", "nodes", 1): _allowed_last_atoms("known", "connected"),
+    ("erlang", "statistics", 1): _allowed_last_atoms("run_queue"),
     ("erlang", "memory", 0): ANYTHING,
-    ("erlang", "system_info", 1): _allow_last_argument(
+    ("erlang", "system_info", 1): _allowed_last_atoms(
         "otp_release",
         "version",
         "process_count",
@@ -181,7 +181,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("application", "which_applications", 0): ANYTHING,
     # Lists the loaded, started and running applications, and how each was started.
     ("application", "info", 0): ANYTHING,
-    ("application", "get_key", 2): _allow_last_argument("mod", "vsn"),
+    ("application", "get_key", 2): _allowed_last_atoms("mod", "vsn"),
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
@@ -194,7 +194,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ),
     ("code", "get_mode", 0): ANYTHING,
     ("erlang", "module_loaded", 1): ANYTHING,
-    ("init", "get_argument", 1): _allow_last_argument("connect_all", "mnesia", "proto_dist"),
+    ("init", "get_argument", 1): _allowed_last_atoms("connect_all", "mnesia", "proto_dist"),
     ("net_kernel", "longnames", 0): ANYTHING,
     ("net_kernel", "get_net_ticktime", 0): ANYTHING,
     ("global", "registered_names", 0): ANYTHING,
@@ -203,10 +203,10 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("pg", "get_members", 1): ANYTHING,
     ("pg", "which_groups", 1): ((PUBSUB_SCOPE,),),
     ("pg", "get_members", 2): ANYTHING,
-    ("erlang", "process_info", 2): _allow_last_argument("message_queue_len", "links"),
+    ("erlang", "process_info", 2): _allowed_last_atoms("message_queue_len", "links"),
     ("net_kernel", "nodes_info", 0): ANYTHING,
-    ("ets", "lookup", 2): _allow_last_argument("ring"),
-    ("mnesia", "system_info", 1): _allow_last_argument("db_nodes", "tables"),
+    ("ets", "lookup", 2): _allowed_last_atoms("ring"),
+    ("mnesia", "system_info", 1): _allowed_last_atoms("db_nodes", "tables"),
     # Returns the function that started a process, as OTP recorded it.
     ("proc_lib", "translate_initial_call", 1): ANYTHING,
     # For libcluster's supervisor, this lists topologies and strategies without their configuration.
@@ -222,7 +222,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("Elixir.Horde.Registry", "select", 2): ((HORDE_NAMES,), (LOCAL_HORDE_NAMES,)),
     # In Swarm 3.4, this returns the whole registry, so it is called only if the table is small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
-    ("ets", "info", 2): _allow_last_argument("size"),
+    ("ets", "info", 2): _allowed_last_atoms("size"),
     ("ets", "select_count", 2): ((LOCAL_PRESENCES,),),
     ("ets", "select", 2): (
         (LOST_TABLE, LOST_NODES),
@@ -247,7 +247,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),
-    ("rabbit_ff_registry", "is_enabled", 1): _allow_last_argument("khepri_db"),
+    ("rabbit_ff_registry", "is_enabled", 1): _allowed_last_atoms("khepri_db"),
     ("rabbit_maintenance", "is_being_drained_local_read", 1): ANYTHING,
     ("rabbit_node_monitor", "read_cluster_status", 0): ANYTHING,
 }
@@ -294,7 +294,7 @@ MNESIA_COPIES: Final = RemoteCall("ets", "select", (MNESIA_STATE, COPIES))
 SWARM_NAMES: Final = RemoteCall("Elixir.Swarm", "registered")
 
 
-def system(item: str) -> RemoteCall:
+def system_info_call(item: str) -> RemoteCall:
     """Return a call to `erlang:system_info/1`."""
     return RemoteCall("erlang", "system_info", (Atom(item),))
 
@@ -310,7 +310,7 @@ def whereis(name: Atom) -> RemoteCall:
     return RemoteCall("erlang", "whereis", (name,))
 
 
-def callback_module_of(application: Atom) -> RemoteCall:
+def callback_module_call(application: Atom) -> RemoteCall:
     """Return a call that looks up an application's callback module as `{ok, {Module, Args}}`.
     Library applications have none.
     """
@@ -336,7 +336,7 @@ def group_members_call(group: Term) -> RemoteCall:
     return RemoteCall("pg", "get_members", (group,))
 
 
-def initial_call_of(process: Pid) -> RemoteCall:
+def initial_call_query(process: Pid) -> RemoteCall:
     """Build a remote call that looks up the function with which a process started. The call must be
     sent to the node that runs the process.
     """
@@ -389,7 +389,7 @@ def ring_members_call(table: Atom) -> RemoteCall:
     return RemoteCall("ets", "select", (table, RING_MEMBERS))
 
 
-def remove_from_ring(table: Atom, member: str) -> RemoteCall:
+def remove_from_ring_call(table: Atom, member: str) -> RemoteCall:
     """Return the call that removes a member from the libring ring in an ETS table."""
     return RemoteCall(*REMOVE_NODE[:2], (Atom(table.removeprefix(RING_PREFIX)), Atom(member)))
 
@@ -412,8 +412,8 @@ READ_BOOT: Final = eval_program_call(BOOT_PROGRESS, [])
 WATCH_DISCONNECT: Final = eval_program_call(LEAVE_RINGS_ON_DISCONNECT, [])
 
 
-def is_call_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
-    """Return whether a call may be sent over a connection that has the node name `inspector`."""
+def is_call_allowed(request: RemoteCall, own_name: str | None = None) -> bool:
+    """Return whether a call may be sent over a connection that has the node name `own_name`."""
     arguments = request.arguments
     key = (request.module, request.function, len(arguments))
     if key == EVALUATE:
@@ -423,7 +423,7 @@ def is_call_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
             case _:
                 return arguments[0] in PROGRAMS or request in (READ_BOOT, WATCH_DISCONNECT)
     if key == REMOVE_NODE:
-        return arguments[1] == inspector
+        return arguments[1] == own_name
     if key == IS_FILE:
         suffix = [*map(ord, SCHEMA_FILE)]
         return isinstance(arguments[0], list) and arguments[0][-len(suffix) :] == suffix
@@ -435,13 +435,13 @@ def is_call_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
     return suffixes is None or any(arguments[-len(suffix) :] == suffix for suffix in suffixes)
 
 
-def encode_call(request: RemoteCall, identity: Pid, reference: ErlangRef) -> bytes:
+def encode_call(request: RemoteCall, sender: Pid, reference: ErlangRef) -> bytes:
     """Encode a call as a length-prefixed distribution message.
 
     Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
     encoded.
     """
-    if not is_call_allowed(request, identity.node):
+    if not is_call_allowed(request, sender.node):
         raise ForbiddenError(
             f"{request.module}:{request.function} is not on the allow list of read-only calls"
         )
@@ -450,8 +450,8 @@ def encode_call(request: RemoteCall, identity: Pid, reference: ErlangRef) -> byt
         Atom(request.module),
         Atom(request.function),
         list(request.arguments),
-        identity,
+        sender,
     )
-    control = encode_term((REG_SEND, identity, Atom(""), Atom("rex")))
-    message = encode_term((Atom("$gen_call"), (identity, reference), call))
+    control = encode_term((REG_SEND, sender, Atom(""), Atom("rex")))
+    message = encode_term((Atom("$gen_call"), (sender, reference), call))
     return pack(">I", 1 + len(control) + len(message)) + PASS_THROUGH + control + message

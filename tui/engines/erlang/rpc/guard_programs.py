@@ -22,7 +22,7 @@ REMOVE_NODE: Final = ("Elixir.HashRing.Managed", "remove_node", 2)
 RELAY_TIMEOUT_MS: Final = 500
 
 
-def _form(kind: str, *parts: Term) -> Term:
+def _ast_node(kind: str, *parts: Term) -> Term:
     return (Atom(kind), 1, *parts)
 
 
@@ -31,28 +31,28 @@ def _atom(name: str) -> Term:
 
 
 def _tuple(*elements: Term) -> Term:
-    return _form("tuple", [*elements])
+    return _ast_node("tuple", [*elements])
 
 
 def _list(*elements: Term) -> Term:
-    return _form("cons", elements[0], _list(*elements[1:])) if elements else _form("nil")
+    return _ast_node("cons", elements[0], _list(*elements[1:])) if elements else _ast_node("nil")
 
 
-def _apply(module: str, function: str, *arguments: Term) -> Term:
+def _call_expr(module: str, function: str, *arguments: Term) -> Term:
     """Return a call of a function that doesn't have to be in `abstract_format.READS`."""
-    return _form("call", _form("remote", _atom(module), _atom(function)), [*arguments])
+    return _ast_node("call", _ast_node("remote", _atom(module), _atom(function)), [*arguments])
 
 
 def _clause(patterns: list[Term], *body: Term) -> Term:
-    return _form("clause", patterns, [], [*body])
+    return _ast_node("clause", patterns, [], [*body])
 
 
 def _fun_expr(parameters: list[Term], *body: Term) -> Term:
-    return _form("fun", (Atom("clauses"), [_clause(parameters, *body)]))
+    return _ast_node("fun", (Atom("clauses"), [_clause(parameters, *body)]))
 
 
-def _send_if_connected(destination: Term, message: Term) -> Term:
-    return _apply("erlang", "send", destination, message, _list(_atom("noconnect")))
+def _noconnect_send_expr(destination: Term, message: Term) -> Term:
+    return _call_expr("erlang", "send", destination, message, _list(_atom("noconnect")))
 
 
 _SECOND: Final = _atom("second")
@@ -60,8 +60,8 @@ _STARTED_AT: Final = call("erlang", "system_info", _atom("start_time"))
 BOOT_PROGRESS: Final = build_program(
     (
         ("Status", call("init", "get_status")),
-        ("Applications", _apply("application", "info")),
-        ("Began", _apply("erlang", "convert_time_unit", _STARTED_AT, _atom("native"), _SECOND)),
+        ("Applications", _call_expr("application", "info")),
+        ("Began", _call_expr("erlang", "convert_time_unit", _STARTED_AT, _atom("native"), _SECOND)),
         ("Now", call("erlang", "monotonic_time", _SECOND)),
     ),
     ("Status", "Applications", "Began", "Now"),
@@ -70,7 +70,7 @@ BOOT_PROGRESS: Final = build_program(
 time and its current time.
 """
 
-REPORT_BOOT_PROGRESS: Final = _send_if_connected(variable("Peer"), BOOT_PROGRESS)
+REPORT_BOOT_PROGRESS: Final = _noconnect_send_expr(variable("Peer"), BOOT_PROGRESS)
 """`erlang:send(Peer, BOOT_PROGRESS, [noconnect])`"""
 _RELAYED_ARGUMENTS: Final = _list(
     variable("Report"), _list(_tuple(_atom("Peer"), call("erlang", "self")))
@@ -78,16 +78,16 @@ _RELAYED_ARGUMENTS: Final = _list(
 _RELAYED_CALL: Final = _tuple(
     _atom("cast"), _atom("erl_eval"), _atom("expr"), _RELAYED_ARGUMENTS, _atom("user")
 )
-_RELAY: Final = _send_if_connected(
+_RELAY: Final = _noconnect_send_expr(
     _tuple(_atom("rex"), variable("Node")), _tuple(_atom("$gen_cast"), _RELAYED_CALL)
 )
-_AWAIT_REPORT: Final = _form(
+_AWAIT_REPORT: Final = _ast_node(
     "receive",
     [_clause([variable("Reply")], variable("Reply"))],
     literal(RELAY_TIMEOUT_MS),
     [_tuple()],
 )
-RELAYED_BOOT_PROGRESS: Final = _form("call", _fun_expr([], _RELAY, _AWAIT_REPORT), [])
+RELAYED_BOOT_PROGRESS: Final = _ast_node("call", _fun_expr([], _RELAY, _AWAIT_REPORT), [])
 """A program with which a peer reads `BOOT_PROGRESS` from `Node`. `Report` is `REPORT_BOOT_PROGRESS`.
 
     erlang:send({rex, Node}, {'$gen_cast', {cast, erl_eval, expr, [Report, [{'Peer', self()}]], user}},
@@ -98,31 +98,35 @@ With `rpc:call`, either the request or the reply would reconnect nodes that have
 """
 
 _ME: Final = variable("Me")
-_RING_NAME: Final = _form(
-    "op", Atom("++"), _form("string", [*map(ord, RING_PREFIX)]), variable("Ring")
+_RING_NAME: Final = _ast_node(
+    "op", Atom("++"), _ast_node("string", [*map(ord, RING_PREFIX)]), variable("Ring")
 )
-_IS_MEMBER: Final = _apply(
+_IS_MEMBER: Final = _call_expr(
     "lists",
     "all",
-    _fun_expr([variable("Members")], _apply("lists", "member", _ME, variable("Members"))),
-    _apply("ets", "select", variable("Name"), literal([(_RING_ROW, [], [_RING_NODES])])),
+    _fun_expr([variable("Members")], _call_expr("lists", "member", _ME, variable("Members"))),
+    _call_expr("ets", "select", variable("Name"), literal([(_RING_ROW, [], [_RING_NODES])])),
 )
-_REMOVE: Final = _apply(*REMOVE_NODE[:2], _apply("erlang", "list_to_atom", variable("Ring")), _ME)
-_LEAVE_RINGS: Final = _form(
+_REMOVE: Final = _call_expr(
+    *REMOVE_NODE[:2], _call_expr("erlang", "list_to_atom", variable("Ring")), _ME
+)
+_LEAVE_RINGS: Final = _ast_node(
     "lc",
-    _form("catch", _form("op", Atom("andalso"), _IS_MEMBER, _REMOVE)),
+    _ast_node("catch", _ast_node("op", Atom("andalso"), _IS_MEMBER, _REMOVE)),
     [
-        _form("generate", variable("Name"), call("erlang", "registered")),
-        _form("generate", _RING_NAME, _list(_apply("erlang", "atom_to_list", variable("Name")))),
+        _ast_node("generate", variable("Name"), call("erlang", "registered")),
+        _ast_node(
+            "generate", _RING_NAME, _list(_call_expr("erlang", "atom_to_list", variable("Name")))
+        ),
     ],
 )
 _WATCH: Final = _fun_expr(
     [],
-    _form("match", _ME, _apply("erlang", "node", _apply("erlang", "group_leader"))),
-    _apply("erlang", "monitor_node", _ME, _atom("true")),
-    _form("receive", [_clause([_tuple(_atom("nodedown"), _ME)], _LEAVE_RINGS)]),
+    _ast_node("match", _ME, _call_expr("erlang", "node", _call_expr("erlang", "group_leader"))),
+    _call_expr("erlang", "monitor_node", _ME, _atom("true")),
+    _ast_node("receive", [_clause([_tuple(_atom("nodedown"), _ME)], _LEAVE_RINGS)]),
 )
-LEAVE_RINGS_ON_DISCONNECT: Final = _apply("erlang", "spawn", _WATCH)
+LEAVE_RINGS_ON_DISCONNECT: Final = _call_expr("erlang", "spawn", _WATCH)
 """A program that starts a process which waits until the inspector disconnects, removes the
 inspector's name from every ring that contains it, and exits.
 

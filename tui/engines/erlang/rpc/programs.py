@@ -17,13 +17,13 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
+    info_values_expr,
     length_expr,
     literal,
     map_expr,
-    process_info,
-    process_values,
-    repeated,
-    selected,
+    process_info_expr,
+    repeat_expr,
+    select_expr,
     take_expr,
     tuple_elements_expr,
     variable,
@@ -77,12 +77,12 @@ BUSIEST: Final = build_program(
         ("Some", call("lists", "sublist", variable("All"), variable("From"), literal(SLICE))),
         ("Count", length_expr("Some")),
         ("Began", _NOW),
-        ("Before", process_values("reductions")),
-        ("Queues", _largest_values_expr(process_info("message_queue_len"))),
-        ("Memory", _largest_values_expr(process_info("memory"))),
+        ("Before", info_values_expr("reductions")),
+        ("Queues", _largest_values_expr(process_info_expr("message_queue_len"))),
+        ("Memory", _largest_values_expr(process_info_expr("memory"))),
         ("Slept", call("timer", "sleep", literal(PAUSE_MS))),
         ("Ended", _NOW),
-        ("After", process_values("reductions")),
+        ("After", info_values_expr("reductions")),
         ("Work", _largest_values_expr(_DIFFERENCE)),
         ("Me", call("erlang", "self")),
     ),
@@ -93,14 +93,14 @@ BUSIEST: Final = build_program(
 """
 
 
-def _process_details_program(items: Constant) -> Term:
+def _process_details_program(info_keys: Constant) -> Term:
     """Build an Erlang expression that describes the local processes in the variable `Some`. It
     returns the given `process_info` items and the initial call of each process.
     """
     return build_program(
         (
             ("Count", length_expr("Some")),
-            ("Infos", map_expr("erlang", "process_info", variable("Some"), repeated(items))),
+            ("Infos", map_expr("erlang", "process_info", variable("Some"), repeat_expr(info_keys))),
             ("Begun", map_expr("proc_lib", "translate_initial_call", variable("Some"))),
         ),
         ("Infos", "Begun"),
@@ -113,7 +113,7 @@ TABLES: Final = build_program(
     (
         ("Some", call("ets", "all")),
         ("Count", length_expr("Some")),
-        ("Words", map_expr("ets", "info", variable("Some"), repeated(Atom("memory")))),
+        ("Words", map_expr("ets", "info", variable("Some"), repeat_expr(Atom("memory")))),
         ("First", _largest_values_expr(variable("Words"))),
     ),
     ("Count", "First"),
@@ -131,9 +131,9 @@ has none.
 LINKED: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Links", process_values("links", [])),
+        ("Links", info_values_expr("links", [])),
         ("Counts", map_expr("erlang", "length", variable("Links"))),
-        ("First", map_expr("lists", "sublist", variable("Links"), repeated(CHILDREN_MAX))),
+        ("First", map_expr("lists", "sublist", variable("Links"), repeat_expr(CHILDREN_MAX))),
     ),
     ("Counts", "First"),
 )
@@ -143,7 +143,7 @@ SAMPLED: Final = build_program(
         ("All", call("erlang", "processes")),
         ("Some", call("lists", "sublist", variable("All"), variable("From"), literal(SAMPLE))),
         ("Count", length_expr("Some")),
-        ("Parents", process_info("parent")),
+        ("Parents", process_info_expr("parent")),
     ),
     ("Some", "Parents"),
 )
@@ -155,7 +155,7 @@ _SAMPLE_CLAUSE: Final = (
     1,
     [variable("_")],
     [],
-    [call("timer", "sleep", literal(1)), process_values("message_queue_len", -1)],
+    [call("timer", "sleep", literal(1)), info_values_expr("message_queue_len", -1)],
 )
 _ROUNDS: Final = call("lists", "duplicate", literal(QUEUE_SAMPLES), literal(0))
 _SAMPLE_QUEUES: Final[Term] = (Atom("fun"), 1, (Atom("clauses"), [_SAMPLE_CLAUSE]))
@@ -174,8 +174,8 @@ after a process exits.
 MONITORS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Monitors", process_values("monitors", [])),
-        ("First", map_expr("lists", "sublist", variable("Monitors"), repeated(CHILDREN_MAX))),
+        ("Monitors", info_values_expr("monitors", [])),
+        ("First", map_expr("lists", "sublist", variable("Monitors"), repeat_expr(CHILDREN_MAX))),
     ),
     ("First",),
 )
@@ -203,7 +203,9 @@ LOCKS: Final = build_program(
 it also returns the table, the waiter and the lock holder.
 """
 _SLEEPS_FOR_LOCK: Final = (Atom("current_function"), (Atom("global"), Atom("random_sleep"), 1))
-_LOCK_WAITERS: Final = selected(process_info("current_function"), [(_SLEEPS_FOR_LOCK, [], [1])])
+_LOCK_WAITERS: Final = select_expr(
+    process_info_expr("current_function"), [(_SLEEPS_FOR_LOCK, [], [1])]
+)
 LOCK_WAITERS: Final = build_program(
     (
         ("All", call("lists", "reverse", call("erlang", "processes"))),

@@ -10,7 +10,7 @@ from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.health.poll_result import PollResult
 from tui.engines.etcd.replies import MemberId
 from tui.engines.findings import CandidateFinding
-from tui.view.format import joined, size
+from tui.view.format import format_bytes, joined
 
 NEARLY_FULL: Final = 0.95
 _COMPACT: Final = "compact (which discards history), defragment"
@@ -49,7 +49,7 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
 def check_status_errors(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report the errors in a member's status that no other check recognizes."""
     for id_, member in poll.answers.items():
-        if errors := member.status.other_errors:
+        if errors := member.status.unrecognized_errors:
             name = poll.names[id_]
             finding = Finding(
                 "writes-refused", f"{name} reports an error", errors[0][:120], (name,),
@@ -58,8 +58,8 @@ def check_status_errors(poll: PollResult) -> Iterator[CandidateFinding]:
             yield CandidateFinding(finding)
 
 
-def _quota_usage(member: EtcdMember) -> float:
-    return member.status.db_size / member.quota if member.quota else 0.0
+def _quota_used_fraction(member: EtcdMember) -> float:
+    return member.status.db_size / member.quota_bytes if member.quota_bytes else 0.0
 
 
 def _diagnose_no_space(
@@ -69,12 +69,14 @@ def _diagnose_no_space(
     action. The alarm stays active even after space is freed.
     """
     fullest = max(
-        (poll.answers[id_] for id_ in ids if id_ in poll.answers), key=_quota_usage, default=None
+        (poll.answers[id_] for id_ in ids if id_ in poll.answers),
+        key=_quota_used_fraction,
+        default=None,
     )
-    if fullest is None or not fullest.quota:
+    if fullest is None or not fullest.quota_bytes:
         return "full", "a database is full", f"{_COMPACT}, {disarm_command}"
-    name, usage = poll.names[fullest.id], size(fullest.status.db_size)
-    if _quota_usage(fullest) < NEARLY_FULL:
+    name, usage = poll.names[fullest.id], format_bytes(fullest.status.db_size)
+    if _quota_used_fraction(fullest) < NEARLY_FULL:
         cause = f"{name}'s database is below its quota again ({usage})"
         return "alarm-still-set", cause, f"run {disarm_command}"
     remedy, step = _advise_freeing_space(fullest)
@@ -87,7 +89,7 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
     """Recommend how to free space in a member's full database. Return a reason code and the text of
     the advice.
     """
-    if member.status.db_size_in_use < NEARLY_FULL * member.quota:
+    if member.status.db_size_in_use < NEARLY_FULL * member.quota_bytes:
         return "defragment", _COMPACT
     if member.is_fully_compacted:
         return "raise-quota", "raise --quota-backend-bytes, or delete keys"
@@ -96,13 +98,15 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
 
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a database that is close to its quota."""
-    fullest = max(poll.answers.values(), key=_quota_usage)
-    if _quota_usage(fullest) >= NEARLY_FULL and not fullest.status.alarms:
+    fullest = max(poll.answers.values(), key=_quota_used_fraction)
+    if _quota_used_fraction(fullest) >= NEARLY_FULL and not fullest.status.alarms:
         name, status = poll.names[fullest.id], fullest.status
-        usage = f"{name} stores {size(status.db_size)} of {size(fullest.quota)}"
+        usage = (
+            f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
+        )
         level = "nearly-full"
         impact = "Writes will soon be rejected"
-        if status.db_size >= fullest.quota:
+        if status.db_size >= fullest.quota_bytes:
             level = "at-quota"
             impact = "The next write will raise NOSPACE and can fail"
         remedy, step = _advise_freeing_space(fullest)

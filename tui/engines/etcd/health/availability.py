@@ -56,7 +56,7 @@ def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
     """
     responding = poll.answers.keys() - poll.partitioned
     for id_ in responding:
-        lost = [other for other in responding - {id_} if poll.connects(other, id_) is False]
+        lost = [other for other in responding - {id_} if poll.is_connected(other, id_) is False]
         near = [other for other in lost if poll.can_communicate(id_, other)]
         name = poll.names[id_]
         if near:
@@ -125,7 +125,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
 
 def check_read_latency(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members on which linearizable reads are slow although there is a quorum."""
-    slowness = {id_: m.slowness(poll.at) for id_, m in poll.answers.items() if m.status.leader}
+    slowness = {id_: m.read_slowness(poll.at) for id_, m in poll.answers.items() if m.status.leader}
     slow = {id_: longest for id_, (lasts, longest) in slowness.items() if lasts}
     if not poll.leader or not slow:
         return

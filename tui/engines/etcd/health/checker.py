@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.checks import check_versions
 from tui.engines.etcd.client import SETTLES_US
@@ -83,7 +84,7 @@ class EtcdHealthChecker:
         return findings, unsettled
 
     @property
-    def pending(self) -> tuple[Finding, ...]:
+    def unconfirmed_findings(self) -> tuple[Finding, ...]:
         """The problems that are too recent to report. A few slow reads don't count as a problem."""
         return tuple(f for f in self._findings.pending if f.subcode != "slow-reads")
 
@@ -108,10 +109,10 @@ class EtcdHealthChecker:
         if own is not None:
             self._committed.append((poll.at, own.status.raft_index))
 
-    def _recent_leader_change(self, at: int) -> Finding | None:
+    def _recent_leader_change(self, now: TimeUs) -> Finding | None:
         """Return the last leader change, if it is recent."""
         change = self._change
-        return change if change is not None and at - change.since < NEWS_US else None
+        return change if change is not None and now - change.since < NEWS_US else None
 
     def _check_fault_tolerance(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Report that the cluster serves clients but wouldn't survive another failure."""

@@ -68,7 +68,7 @@ class PollResult(NamedTuple):
         responding = self.answers.items()
         return frozenset(id_ for id_, m in responding if self.leader and not m.status.leader)
 
-    def connects(self, source_id: int, target_id: int) -> bool | None:
+    def is_connected(self, source_id: int, target_id: int) -> bool | None:
         """Return whether member `source_id` is connected to `target_id`, or None if `source_id` doesn't report
         that.
         """
@@ -76,11 +76,11 @@ class PollResult(NamedTuple):
         peers = member.metrics.peers if member is not None else None
         return target_id in peers if peers is not None else None
 
-    def can_communicate(self, one: int, other: int) -> bool:
+    def can_communicate(self, one: MemberId, other: MemberId) -> bool:
         """Return whether two members can communicate. One connection suffices, because it carries
         both directions.
         """
-        directions = {self.connects(one, other), self.connects(other, one)}
+        directions = {self.is_connected(one, other), self.is_connected(other, one)}
         return True in directions or (directions == {None} and self.down.isdisjoint({one, other}))
 
     def critical_voters(self) -> list[MemberId]:
@@ -99,7 +99,7 @@ class PollResult(NamedTuple):
             [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
         )
 
-    def evidence(self) -> Evidence:
+    def quorum_evidence(self) -> Evidence:
         """Return the members, and the voters on which the quorum depends."""
         usable = set(self.voters) - self.down - self.hung - self.partitioned
         leader = self.names.get(self.leader, NOBODY)
@@ -115,7 +115,7 @@ class PollResult(NamedTuple):
         return Evidence(tuple(self.names_of(started)), tuple(requirements))
 
     @property
-    def leader(self) -> int:
+    def leader(self) -> MemberId:
         """The leader of the latest term, or 0 if there is none or it is unreachable."""
         responding = [m.status for m in self.answers.values() if m.status.leader]
         known = [status for status in responding if status.leader in self.listed]
@@ -157,11 +157,11 @@ class PollResult(NamedTuple):
             "data is lost, remove the member before you add it again"
         ), f"{start} with the same data"
 
-    def new_member_advice(self, id_: int) -> str:
+    def new_member_advice(self, member_id: int) -> str:
         """Return the advice for a member that was added but never started. It assumes a quorum."""
         return (
-            f"start {self.names[id_]} with the peer URL {','.join(self.listed[id_].peers)} and "
-            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {id_:x}`"
+            f"start {self.names[member_id]} with the peer URL {','.join(self.listed[member_id].peers)} and "
+            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`"
         )
 
     def quorum_advice(self, *, with_addresses: bool = True) -> AdviceAndNodesToStart:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
-from tui.engines.redis.replies import NodesLine, number
+from tui.engines.redis.replies import NodeEntry, int_or_zero
 from tui.engines.redis.slots import (
     OUTAGE_STEPS,
     PollResult,
@@ -37,10 +37,10 @@ def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
     is appended to the finding's `subcode`.
     """
     subcode = f"{finding.subcode}-{steps[0].code}" if steps else finding.subcode
-    return replace(with_steps(finding, steps), subcode=subcode)
+    return replace(with_advice(finding, steps), subcode=subcode)
 
 
-def with_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
+def with_advice(finding: Finding, steps: Sequence[Step]) -> Finding:
     """Return a copy of the finding with the recommended actions added."""
     if not steps:
         return finding
@@ -67,7 +67,7 @@ CHECK_BUS: Final = "test the cluster bus port between the nodes, and check their
 
 
 def diagnose_address_reuse(
-    poll: PollResult, masters: list[NodesLine], *, slots_already_named: bool
+    poll: PollResult, masters: list[NodeEntry], *, slots_already_named: bool
 ) -> CausesAndSteps:
     """Diagnose dead masters whose addresses now belong to new nodes. Return the causes and the
     recommended actions.
@@ -80,17 +80,17 @@ def diagnose_address_reuse(
     """
     causes: list[str] = []
     steps: list[Step] = []
-    successors = {m.id: best_replica(poll, m.id) for m in masters}
+    successors = {m.id: best_replica_id(poll, m.id) for m in masters}
     emptied = {
         id_: successor
         for id_, successor in successors.items()
-        if successor and reported_keys(poll, successor) == 0 and successor in poll.answers
+        if successor and key_count_of(poll, successor) == 0 and successor in poll.answers
     }
     gone = {id_: successor for id_, successor in successors.items() if id_ not in emptied}
     if gone:
         whose = "its address to a new node" if len(gone) == 1 else "their addresses to new nodes"
         causes.append(f"{joined(poll.names_of(gone))} lost {whose}")
-        steps += _protective_steps(poll, gone)
+        steps += _steps_to_prevent_resync(poll, gone)
         silent = [new or old for old, new in gone.items() if new not in poll.answers]
         hung = [id_ for id_ in silent if poll.outages.get(id_) == "hung"]
         stopped = [id_ for id_ in silent if id_ not in hung]
@@ -118,7 +118,7 @@ def diagnose_address_reuse(
     return causes, steps
 
 
-def best_replica(poll: PollResult, master: str) -> str:
+def best_replica_id(poll: PollResult, master_id: str) -> str:
     """Return the replica that is the best candidate to replace a master.
 
     The replica with the most keys is preferred. The fallbacks are a hung replica, then a stopped
@@ -128,17 +128,17 @@ def best_replica(poll: PollResult, master: str) -> str:
     def failover_sort_key(id_: str) -> tuple[int, int, str]:
         if id_ not in poll.answers:
             return (2 if poll.outages.get(id_) == "hung" else 1), 0, id_
-        count = reported_keys(poll, id_)
+        count = key_count_of(poll, id_)
         return (0 if count == 0 else 3), count or 0, id_
 
-    return max((r.id for r in poll.replicas(master)), key=failover_sort_key, default="")
+    return max((r.id for r in poll.replicas(master_id)), key=failover_sort_key, default="")
 
 
-def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterator[Step]:
+def _steps_to_prevent_resync(poll: PollResult, successors: Mapping[str, str]) -> Iterator[Step]:
     """Yield advice that prevents replicas from syncing with a new node at their master's old
     address. The advice never stops a master that serves slots.
     """
-    serving = {poll.addresses.get(id_) for id_ in poll.answers if poll.slots.of(id_)}
+    serving = {poll.addresses.get(id_) for id_ in poll.answers if poll.slots.owned_by(id_)}
     stopped = {
         poll.addresses.get(id_) for id_, outage in poll.outages.items() if outage == "refused"
     }
@@ -158,21 +158,23 @@ def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterat
         yield Step("stop-new-node", f"{short} at {where} first", short)
     for id_, address in addresses.items():
         if address in serving and successors[id_] and successors[id_] not in poll.answers:
-            yield Step("block-address", f"block {address} for {poll.name(successors[id_])} first")
+            yield Step(
+                "block-address", f"block {address} for {poll.name_of(successors[id_])} first"
+            )
 
 
-def _replication_address_of(poll: PollResult, master: str) -> str:
+def _replication_address_of(poll: PollResult, master_id: str) -> str:
     """Return the address that a master's replicas use to connect to it. If no replica reports one,
     return the master's last known address.
     """
-    for replica in poll.replicas(master):
+    for replica in poll.replicas(master_id):
         info = poll.info_of(replica.id)
-        if info.get("master_host") and number(info.get("master_port", "")):
+        if info.get("master_host") and int_or_zero(info.get("master_port", "")):
             return format_host_port(info["master_host"], info["master_port"])
-    return poll.addresses.get(master, "")
+    return poll.addresses.get(master_id, "")
 
 
-def _hung_nodes_with_data(poll: PollResult, masters: list[NodesLine]) -> list[str]:
+def _hung_nodes_with_data(poll: PollResult, masters: list[NodeEntry]) -> list[str]:
     """Return the hung nodes whose memory might contain the only copy of some data. These are hung
     masters, and hung replicas of stopped masters.
     """
@@ -181,12 +183,12 @@ def _hung_nodes_with_data(poll: PollResult, masters: list[NodesLine]) -> list[st
         replicas = poll.replicas(master.id)
         if poll.outages.get(master.id) == "hung":
             hung.append(master.id)
-        elif all(reported_keys(poll, r.id) == 0 for r in replicas):
+        elif all(key_count_of(poll, r.id) == 0 for r in replicas):
             hung += [r.id for r in replicas if poll.outages.get(r.id) == "hung"]
     return hung
 
 
-def describe_expected_recovery(poll: PollResult, masters: list[NodesLine]) -> str:
+def describe_expected_recovery(poll: PollResult, masters: list[NodeEntry]) -> str:
     """Return a sentence that explains when unavailable masters will recover. Return an empty string
     if they only need a restart.
     """
@@ -200,7 +202,7 @@ def describe_expected_recovery(poll: PollResult, masters: list[NodesLine]) -> st
     return f"No recovery until {with_verb(hung, 'resumes', 'resume')}" if hung else ""
 
 
-def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
+def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[Step]:
     """Return the steps that restore the slots of unresponsive masters without deleting keys.
 
     A replica syncs with its master when the master returns, even if it is empty. Hung processes are
@@ -208,7 +210,7 @@ def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
     started next.
     """
     hung = _hung_nodes_with_data(poll, masters)
-    cut_off = [m.id for m in masters if poll.is_cut_off(m.id)]
+    cut_off = [m.id for m in masters if poll.is_up_but_marked_dead(m.id)]
     running = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)] + cut_off
     stopped = [m for m in masters if poll.outages.get(m.id) != "hung" and m.id not in running]
     steps = [
@@ -233,7 +235,7 @@ def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
     return steps + _restart_steps(poll, stopped)
 
 
-def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
+def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[Step]:
     """Return the steps that restart stopped masters without deleting the keys of their replicas."""
     full: dict[str, int | None] = {}
     risky: list[str] = []
@@ -241,7 +243,7 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
     alone: list[str] = []
     for master in stopped:
         replicas = [r.id for r in poll.replicas(master.id)]
-        key_counts = {id_: count for id_ in replicas if (count := reported_keys(poll, id_)) != 0}
+        key_counts = {id_: count for id_ in replicas if (count := key_count_of(poll, id_)) != 0}
         down = [id_ for id_ in replicas if id_ not in poll.answers]
         if key_counts:
             most = max(key_counts, key=lambda id_: (key_counts[id_] or 0, id_))
@@ -260,7 +262,7 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
     if full:
         counts = [count for count in full.values() if count is not None]
         keys = counted(sum(counts), "key") if len(counts) == len(full) else "the keys"
-        subject = poll.name(risky[0]) if len(risky) == 1 else "masters"
+        subject = poll.name_of(risky[0]) if len(risky) == 1 else "masters"
         where = joined(poll.names_of(full)) if len(full) < 6 else "one replica of each master"
         short = f"start {subject} with data or TAKEOVER"
         steps.append(Step("start-or-takeover", f"{short} on {where}", short))
@@ -292,14 +294,14 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
 
 
 def rejoin_steps(
-    poll: PollResult, down: Collection[str], stalled: Collection[str] = ()
+    poll: PollResult, down_ids: Collection[str], stalled_ids: Collection[str] = ()
 ) -> list[Step]:
     """Return the steps that bring back failed replicas and former masters, while their slots are
-    served by another master. `stalled` lists the running replicas that receive no data.
+    served by another master. `stalled_ids` lists the running replicas that receive no data.
     """
-    replaced = [id_ for id_ in down if id_ in poll.displaced]
-    cut_off = [id_ for id_ in down if poll.is_cut_off(id_)]
-    rest = [id_ for id_ in down if id_ not in replaced and id_ not in cut_off]
+    replaced = [id_ for id_ in down_ids if id_ in poll.displaced]
+    cut_off = [id_ for id_ in down_ids if poll.is_up_but_marked_dead(id_)]
+    rest = [id_ for id_ in down_ids if id_ not in replaced and id_ not in cut_off]
     hung = [id_ for id_ in rest if poll.outages.get(id_) == "hung"]
     stopped = [id_ for id_ in rest if poll.outages.get(id_) == "refused"]
     unknown = [id_ for id_ in rest if poll.outages.get(id_) in (None, "lost")]
@@ -311,9 +313,9 @@ def rejoin_steps(
         ("check-host", unknown, "check whether the host of {} is up", ", and start any stopped server"),
         ("check-bus", cut_off, "test the cluster bus port of {}", ""),
         ("add-replica", replaced, "add a replica in place of {}", ", and CLUSTER FORGET the old ID"),
-        ("read-log", stalled, "read the log of {}", ""),
+        ("read-log", stalled_ids, "read the log of {}", ""),
     )  # fmt: skip
-    outages = {poll.outages.get(id_) for id_ in down}
+    outages = {poll.outages.get(id_) for id_ in down_ids}
     return [Step(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages] + [
         Step(code, f"{short}{detail}", short)
         for code, ids, action, detail in actions
@@ -326,7 +328,9 @@ def _masters_without_persistence(poll: PollResult) -> list[NodeId]:
     The list is empty if any responding master has saved keys.
     """
     infos = {
-        id_: a.info for id_, a in poll.answers.items() if a.own.slots and reported_keys(poll, id_)
+        id_: a.info
+        for id_, a in poll.answers.items()
+        if a.own_entry.slots and key_count_of(poll, id_)
     }
     # These fields exist since Redis 7.
     bare = {"aof_enabled": "0", "rdb_saves": "0", "rdb_last_load_keys_loaded": "0"}
@@ -334,9 +338,9 @@ def _masters_without_persistence(poll: PollResult) -> list[NodeId]:
     return poll.names_of(infos) if is_unsaved else []
 
 
-def reported_keys(poll: PollResult, id_: str) -> int | None:
+def key_count_of(poll: PollResult, node_id: str) -> int | None:
     """Return a node's key count, or None if the node is alive but hasn't reported it."""
-    if id_ not in poll.answers:
-        return 0 if poll.is_dead(id_) or id_ in poll.outages else None
-    keys = parse_key_count(poll.answers[id_].info, poll.at)
+    if node_id not in poll.answers:
+        return 0 if poll.is_dead(node_id) or node_id in poll.outages else None
+    keys = parse_key_count(poll.answers[node_id].info, poll.at)
     return None if keys is None else keys.count

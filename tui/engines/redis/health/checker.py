@@ -17,13 +17,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.findings import CandidateFinding, FindingTracker, IsUnsettled, mark_clients_served
 from tui.engines.redis.health.combiner import ReplyCombiner
-from tui.engines.redis.health.evidence import collect_evidence, unknown_margins
+from tui.engines.redis.health.evidence import collect_evidence, skipped_failover_checks
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.migrations import MigrationTracker, has_resharded
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
@@ -38,7 +39,7 @@ from tui.engines.redis.health.rejections import (
 from tui.engines.redis.health.replicas import check_replicas, check_storage
 from tui.engines.redis.health.resync import ResyncLoopTracker
 from tui.engines.redis.replies import may_be_write_paused
-from tui.engines.redis.slots import Outage, PollResult, RedisNodeAnswers
+from tui.engines.redis.slots import NodeReplies, Outage, PollResult
 
 COUNTED_US: Final = 1_500_000
 """Time within which all counters are refreshed."""
@@ -63,7 +64,7 @@ class RedisHealthChecker:
         """The requirements that the last poll couldn't determine."""
 
     @property
-    def pending(self) -> tuple[Finding, ...]:
+    def unconfirmed_findings(self) -> tuple[Finding, ...]:
         """The problems that are too recent to report. A notice already reports an idle migration."""
         return tuple(
             f for f in self._findings.pending if (f.code, f.subcode) != ("move-stuck", "idle")
@@ -71,10 +72,10 @@ class RedisHealthChecker:
 
     def check(
         self,
-        answers: Sequence[RedisNodeAnswers],
+        answers: Sequence[NodeReplies],
         names: Mapping[str, NodeId],
         former_masters: Mapping[str, str],
-        at: int,
+        now: TimeUs,
         outages: Mapping[str, Outage] | None = None,
         extra_findings: Sequence[CandidateFinding] = (),
     ) -> tuple[tuple[Finding, ...], IsUnsettled]:
@@ -87,8 +88,8 @@ class RedisHealthChecker:
         if not answers:
             self.evidence, self.skipped_checks = None, ()
             return (), False
-        poll = self._combiner.combine(answers, names, former_masters, at, outages or {})
-        first_poll_at = self._findings.began or at
+        poll = self._combiner.combine(answers, names, former_masters, now, outages or {})
+        first_poll_at = self._findings.began or now
         self._resync_loops.update(poll)
         candidates = [
             *check_rejected_queries(poll), *check_unresponsive_masters(poll), *extra_findings, *self._permissions.check(poll),
@@ -98,16 +99,16 @@ class RedisHealthChecker:
             *self._migrations.check(poll, first_poll_at), *self._resync_loops.check(poll),
             *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
         ]  # fmt: skip
-        findings, unsettled = self._findings.update(candidates, at)
+        findings, unsettled = self._findings.update(candidates, now)
         self.evidence = collect_evidence(poll, (candidate.finding for candidate in candidates))
-        self.skipped_checks = tuple(unknown_margins(poll))
-        if at - first_poll_at < COUNTED_US:
+        self.skipped_checks = tuple(skipped_failover_checks(poll))
+        if now - first_poll_at < COUNTED_US:
             is_moving = any(finding.code == "slots-moving" for finding in findings)
             might_move = not is_moving and any(map(has_resharded, poll.answers.values()))
-            unsettled = unsettled or might_move or self._has_rejected(poll)
+            unsettled = unsettled or might_move or self._has_rejected_writes(poll)
         return mark_clients_served(findings, candidates), unsettled
 
-    def _has_rejected(self, poll: PollResult) -> bool:
+    def _has_rejected_writes(self, poll: PollResult) -> bool:
         """Return whether a master has rejected or paused writes before, and might still do so.
 
         A one-shot command then keeps polling, because a client's retry would show up in the next
@@ -118,5 +119,5 @@ class RedisHealthChecker:
             or id_ in self._permissions.counts
             or ("cmdstat_client|pause" in answer.info and may_be_write_paused(answer.info, {}))
             for id_, answer in poll.answers.items()
-            if answer.own.slots
+            if answer.own_entry.slots
         )

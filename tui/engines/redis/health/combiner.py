@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.values.members import NodeId
-from tui.engines.redis.replies import map_dead_masters_to_successors, number
+from tui.engines.redis.replies import int_or_zero, map_dead_masters_to_successors
 from tui.engines.redis.slots import (
+    NodeReplies,
     Outage,
     PollResult,
-    RedisNodeAnswers,
     SlotTable,
-    distinct_views,
+    distinct_node_lists,
     format_host_port,
     nodes_without_address,
 )
@@ -31,12 +32,14 @@ class _OutageStartTimes:
         self.cluster_since = 0
         self.node_since: dict[str, int] = {}
 
-    def update(self, answers: Sequence[RedisNodeAnswers], at: int) -> None:
-        if not all(answer.refuses_all for answer in answers):
+    def update(self, answers: Sequence[NodeReplies], now: TimeUs) -> None:
+        if not all(answer.is_cluster_down for answer in answers):
             self._has_served, self.cluster_since = True, 0
         elif self._has_served:
-            self.cluster_since = self.cluster_since or at
-        self.node_since = {a.id: self.node_since.get(a.id, at) for a in answers if a.refuses_all}
+            self.cluster_since = self.cluster_since or now
+        self.node_since = {
+            a.id: self.node_since.get(a.id, now) for a in answers if a.is_cluster_down
+        }
 
 
 class ReplyCombiner:
@@ -51,37 +54,43 @@ class ReplyCombiner:
 
     def combine(
         self,
-        answers: Sequence[RedisNodeAnswers],
+        answers: Sequence[NodeReplies],
         names: Mapping[str, NodeId],
         former_masters: Mapping[str, str],
-        at: int,
+        now: TimeUs,
         outages: Mapping[str, Outage],
     ) -> PollResult:
         loading: dict[str, Outage] = {
             a.id: "loading" for a in answers if a.info.get("loading", "0") != "0"
         }
-        served = [a for a in answers if not a.refuses_all]
+        served = [a for a in answers if not a.is_cluster_down]
         main = max(
             served or answers,
-            key=lambda a: (not a.borrowed, number(a.info.get("cluster_current_epoch", "")), a.id),
+            key=lambda a: (
+                not a.borrowed,
+                int_or_zero(a.info.get("cluster_current_epoch", "")),
+                a.id,
+            ),
         )
         answers, foreign = _split_into_members_and_outsiders(main, answers)
         by_id = {answer.id: answer for answer in answers}
-        counted = [a for a in answers if not a.refuses_all] or list(answers)
-        owners = [[(k.id, k.slots) for k in view if k.slots] for view in distinct_views(counted)]
+        counted = [a for a in answers if not a.is_cluster_down] or list(answers)
+        owners = [
+            [(k.id, k.slots) for k in view if k.slots] for view in distinct_node_lists(counted)
+        ]
         key = main.id, [answer.id for answer in counted], owners
         if self._table is None or self._table[0] != key:
             self._table = key, SlotTable(main, counted)
         lines = {line.id: line for line in main.known}
         successors = map_dead_masters_to_successors(main.known, former_masters)
-        self._downtime.update(answers, at)
-        all_lines = [line for view in distinct_views(answers) for line in view]
+        self._downtime.update(answers, now)
+        all_lines = [line for view in distinct_node_lists(answers) for line in view]
         self._addresses.update(
             (k.id, format_host_port(k.ip or k.host, k.port)) for k in all_lines if k.host and k.port
         )
         displaced = nodes_without_address(all_lines) - by_id.keys()
         poll = PollResult(
-            by_id, main, lines, self._table[1], names, successors, {**outages, **loading}, at,
+            by_id, main, lines, self._table[1], names, successors, {**outages, **loading}, now,
             self._downtime.cluster_since, displaced, self._addresses, foreign, former_masters,
             self._downtime.node_since,
         )  # fmt: skip
@@ -100,8 +109,8 @@ class ReplyCombiner:
 
 
 def _split_into_members_and_outsiders(
-    reference: RedisNodeAnswers, answers: Sequence[RedisNodeAnswers]
-) -> tuple[Sequence[RedisNodeAnswers], Sequence[RedisNodeAnswers]]:
+    reference: NodeReplies, answers: Sequence[NodeReplies]
+) -> tuple[Sequence[NodeReplies], Sequence[NodeReplies]]:
     """Split the nodes' replies into two groups: the cluster that `reference` belongs to, and all other
     nodes. The user might have listed nodes from two clusters.
     """

@@ -13,11 +13,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.replies import InfoFields, database_stats, number, parse_call_count
-from tui.engines.redis.slots import FEW_KEYS, PollResult, merge_slot_ranges, slots_and_verb
-from tui.view.format import counted, joined, size
+from tui.engines.redis.replies import InfoFields, int_or_zero, keyspace_lines, parse_call_count
+from tui.engines.redis.slots import FEW_KEYS, PollResult, merge_slot_ranges, slots_phrase
+from tui.view.format import counted, format_bytes, joined
 
 YOUNG_S: Final = 3_600
 """Only a process that is younger than this is reported as having restarted without its keys."""
@@ -79,26 +80,26 @@ class MissingKeys(NamedTuple):
 RecoverableAndLost = tuple[list[MissingKeys], list[CandidateFinding]]
 
 
-def parse_key_count(info: InfoFields, at: int) -> KeyCount | None:
+def parse_key_count(info: InfoFields, now: TimeUs) -> KeyCount | None:
     """Return the key count from `INFO`, or None if it isn't reported or the node is still loading."""
     if "run_id" not in info or info.get("loading", "0") != "0":
         return None
     count = lasting = 0
     lifetimes_ms: list[int] = []
-    for stats in database_stats(info):
+    for stats in keyspace_lines(info):
         parts = (part.partition("=") for part in stats.split(","))
         fields = {field: value for field, _, value in parts}
-        keys, expiring = number(fields.get("keys", "")), number(fields.get("expires", ""))
+        keys, expiring = int_or_zero(fields.get("keys", "")), int_or_zero(fields.get("expires", ""))
         count, lasting = count + keys, lasting + max(0, keys - expiring)
-        lifetimes_ms += [number(fields.get("avg_ttl", ""))] if expiring else []
-    began = at - number(info.get("uptime_in_seconds", "")) * 1_000_000
+        lifetimes_ms += [int_or_zero(fields.get("avg_ttl", ""))] if expiring else []
+    began = now - int_or_zero(info.get("uptime_in_seconds", "")) * 1_000_000
     lifetime_ms = min(lifetimes_ms, default=0)
     return KeyCount(
-        info["run_id"], count, lasting, began, at + lifetime_ms * 1_000 if lifetime_ms else 0
+        info["run_id"], count, lasting, began, now + lifetime_ms * 1_000 if lifetime_ms else 0
     )
 
 
-def adjust_count_for_expiry(before: KeyCount, info: InfoFields, at: int) -> KeyCount:
+def adjust_count_for_expiry(before: KeyCount, info: InfoFields, now: TimeUs) -> KeyCount:
     """Return the key counts from before a restart, adjusted for keys that cannot have expired.
 
     If expiry can't explain why keys are missing, keys with an expiry time are also counted in
@@ -106,7 +107,7 @@ def adjust_count_for_expiry(before: KeyCount, info: InfoFields, at: int) -> KeyC
     """
     loaded = (info.get(f"rdb_last_load_keys_{kind}") for kind in ("loaded", "expired"))
     read_nothing = all(value == "0" for value in loaded) and info.get("aof_enabled") != "1"
-    if read_nothing and before.count >= FEW_KEYS and at < before.expire_at:
+    if read_nothing and before.count >= FEW_KEYS and now < before.expire_at:
         return before._replace(persistent=before.count)
     return before
 
@@ -119,22 +120,22 @@ class _Promotion(NamedTuple):
     has_synced: bool
     """Whether the replica has received anything since its process started."""
 
-    def missing_bytes(self, sent: int) -> int:
-        """Return how far the replica was behind the offset `sent`, if that must include writes.
+    def missing_bytes(self, master_offset: int) -> int:
+        """Return how far the replica was behind the offset `master_offset`, if that must include writes.
 
         An idle master also sends pings. A replica that restarted from a snapshot can lack any number
         of those.
         """
-        gap = sent - self.offset
+        gap = master_offset - self.offset
         might_be_pings = gap % PING_BYTES == 0 and (gap < COPIED_BYTES or not self.has_synced)
         return 0 if self.is_unknown or might_be_pings or gap < UNSENT_BYTES else gap
 
 
-def _promotion_of(info: InfoFields) -> _Promotion:
+def _parse_promotion(info: InfoFields) -> _Promotion:
     """Read a promotion from `INFO`. An append-only file restores the keys but not the offset, so an
     offset of 0 proves nothing about a process that has never synced.
     """
-    offset = number(info.get("second_repl_offset", "")) - 1
+    offset = int_or_zero(info.get("second_repl_offset", "")) - 1
     has_synced = info.get("total_net_repl_input_bytes") != "0"
     return _Promotion(offset < (0 if has_synced else 1), offset, has_synced)
 
@@ -156,14 +157,14 @@ def check_unreplicated_writes(
         max((a.offsets[old].offset for a in poll.answers.values() if old in a.offsets), default=0)
         for old in successors
     )
-    promotions = sorted(_promotion_of(poll.info_of(id_)) for id_ in successors.values())
+    promotions = sorted(_parse_promotion(poll.info_of(id_)) for id_ in successors.values())
     missing_bytes = sum(map(_Promotion.missing_bytes, promotions, sorted(sent)))
     if not missing_bytes:
         return
     new, old = poll.names_of(successors.values()), poll.names_of(successors)
     one = len(old) == 1
     advice = f"copy {joined(old)}'s files before you start {'it' if one else 'them'}"
-    cause = f"{joined(new)} took over while {size(missing_bytes)} behind {joined(old)}"
+    cause = f"{joined(new)} took over while {format_bytes(missing_bytes)} behind {joined(old)}"
     outlook = (
         f"{joined(old)} will delete "
         f"{'its data when it starts' if one else 'their data when they start'}, so copy "
@@ -193,7 +194,7 @@ def check_recoverable_keys(
     first_step = f"TAKEOVER on {where}"
     steps = (
         f"{first_step}; CLUSTER FAILOVER TAKEOVER there preserves the keys; {joined(masters)} "
-        f"{_common_event(losses)} without their data"
+        f"{_shared_event_verb(losses)} without their data"
     )
     since = min(item.finding.since for item in losses)
     impact = f"{keys} are about to be lost"
@@ -206,7 +207,7 @@ def check_recoverable_keys(
     yield CandidateFinding(finding, min_duration_us)
 
 
-def _common_event(losses: list[MissingKeys]) -> str:
+def _shared_event_verb(losses: list[MissingKeys]) -> str:
     verbs = {item.event for item in losses}
     return verbs.pop() if len(verbs) == 1 else "began"
 
@@ -223,7 +224,7 @@ def check_lost_keys(
     gone = sum(item.keys for item in losses)
     masters = poll.names_of(item.id for item in losses)
     impact = f"{counted(gone, 'key')} are lost"
-    short = f"{joined(masters)} {_common_event(losses)} with {remaining_keys:,} keys"
+    short = f"{joined(masters)} {_shared_event_verb(losses)} with {remaining_keys:,} keys"
     cause = f"{short}, down from {gone + remaining_keys:,}"
     since = min(item.finding.since for item in losses)
     min_duration_us = min(item.min_duration_us for item in losses)
@@ -245,9 +246,9 @@ def masters_without_keys(
     """
     first = min((keys[id_].started_at for id_ in poll.answers if id_ in keys), default=0)
     counts = {
-        id_: (keys[id_].count, sum(last - first + 1 for first, last in answer.own.slots))
+        id_: (keys[id_].count, sum(last - first + 1 for first, last in answer.own_entry.slots))
         for id_, answer in poll.answers.items()
-        if id_ in keys and answer.own.slots
+        if id_ in keys and answer.own_entry.slots
     }
     later = {id_ for id_ in counts if keys[id_].started_at > first + LATER_S * 1_000_000}
     flushed = {id_ for id_ in counts if _FLUSHED & poll.answers[id_].info.keys()}
@@ -256,10 +257,10 @@ def masters_without_keys(
         if id_ not in flushed and not _never_restarted(poll.answers[id_].info)
         and _started_recently(keys[id_], poll.at)
         and (not count or id_ in later or "rdb_last_load_keys_loaded" in poll.answers[id_].info)
-        and _began_empty(poll.answers[id_].info, count)
+        and _started_empty(poll.answers[id_].info, count)
     }  # fmt: skip
     full = counts.keys() - empty - flushed
-    uneven = _is_empty_beyond_chance(poll, counts, empty)
+    uneven = _is_emptiness_improbable(poll, counts, empty)
     savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
@@ -282,7 +283,7 @@ def masters_without_keys(
             compared[id_] = least
     about = f"{float(f'{max(compared.values(), default=0):.1g}'):,.0f}"
     item = " each" if len(compared) > 1 else ""
-    copies = size(sum(copied.values()))
+    copies = format_bytes(sum(copied.values()))
     causes = (
         (compared, "fewer-keys-than-peers", f"other masters have about {about}{item}"),
         (copied, "replicas-had-copied", f"replicas had received {copies} before the restart"),
@@ -293,16 +294,16 @@ def masters_without_keys(
 
 
 def _missing_keys_on_replica(
-    poll: PollResult, id_: str, master_keys: KeyCount, replica: str, replica_key_count: int
+    poll: PollResult, node_id: str, master_keys: KeyCount, replica_id: str, replica_key_count: int
 ) -> MissingKeys:
     """Describe a master that restarted without the keys that its replica still has."""
-    name, slots = poll.name(id_), poll.slots.of(id_)
+    name, slots = poll.name_of(node_id), poll.slots.owned_by(node_id)
     count_text = counted(master_keys.count, "key") if master_keys.count else "no keys"
-    impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
+    impact = f"{slots_phrase(slots, 'holds', 'hold')} {count_text}"
     if len(merge_slot_ranges(slots)) > 1:
         impact = f"The slots of {name} hold {count_text}"
     finding = takeover_finding(
-        poll, impact, id_, replica, replica_key_count, master_keys.started_at
+        poll, impact, node_id, replica_id, replica_key_count, master_keys.started_at
     )
     finding = replace(
         finding,
@@ -311,7 +312,7 @@ def _missing_keys_on_replica(
         subcode="empty-master-replica-has-keys",
         ongoing=True,
     )
-    return MissingKeys(id_, replica_key_count, replica, finding)
+    return MissingKeys(node_id, replica_key_count, replica_id, finding)
 
 
 def _empty_restart_finding(
@@ -324,7 +325,7 @@ def _empty_restart_finding(
     count = sum(keys[id_].count for id_ in ids)
     slots = poll.slots_of(ids)
     count_text = counted(count, "key") if count else "no keys"
-    impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
+    impact = f"{slots_phrase(slots, 'holds', 'hold')} {count_text}"
     names = tuple(poll.names_of(ids))
     since = min(keys[id_].started_at for id_ in ids)
     short = f"{joined(names)} restarted without data"
@@ -339,8 +340,8 @@ def _empty_restart_finding(
     return CandidateFinding(finding)
 
 
-def _is_empty_beyond_chance(
-    poll: PollResult, counts: Mapping[str, tuple[int, int]], empty: Iterable[str]
+def _is_emptiness_improbable(
+    poll: PollResult, key_and_slot_counts: Mapping[str, tuple[int, int]], empty_ids: Iterable[str]
 ) -> bool:
     """Return whether the empty masters must have lost their keys, because chance can't explain that
     they have none.
@@ -349,15 +350,21 @@ def _is_empty_beyond_chance(
     result is False for a cluster that was created since its nodes started, because that cluster is
     still being filled.
     """
-    if any(CONFIGURED.fullmatch(name) for id_ in counts for name in poll.answers[id_].info):
+    if any(
+        CONFIGURED.fullmatch(name) for id_ in key_and_slot_counts for name in poll.answers[id_].info
+    ):
         return False
     kept = 0
-    for id_ in counts.keys() - {*empty}:
+    for id_ in key_and_slot_counts.keys() - {*empty_ids}:
         info = poll.answers[id_].info
-        from_disk = number(info.get("rdb_last_load_keys_loaded", ""))
-        kept += counts[id_][0] if info.get("aof_enabled") == "1" else min(from_disk, counts[id_][0])
-    empty_slots = sum(counts[id_][1] for id_ in empty)
-    slots = sum(item for _, item in counts.values())
+        from_disk = int_or_zero(info.get("rdb_last_load_keys_loaded", ""))
+        kept += (
+            key_and_slot_counts[id_][0]
+            if info.get("aof_enabled") == "1"
+            else min(from_disk, key_and_slot_counts[id_][0])
+        )
+    empty_slots = sum(key_and_slot_counts[id_][1] for id_ in empty_ids)
+    slots = sum(item for _, item in key_and_slot_counts.values())
     return (1 - empty_slots / max(slots, 1)) ** (kept / KEYS_PER_HASH_TAG) < SIGNIFICANCE_LEVEL
 
 
@@ -370,7 +377,7 @@ from disk.
 
 
 def check_all_masters_empty(
-    poll: PollResult, keys: Mapping[str, KeyCount], first_poll_at: int
+    poll: PollResult, keys: Mapping[str, KeyCount], first_poll_at: TimeUs
 ) -> Iterator[CandidateFinding]:
     """Report that all masters restarted without data before polling began.
 
@@ -381,7 +388,7 @@ def check_all_masters_empty(
         info = poll.info_of(master.id)
         master_keys = keys.get(master.id)
         has_counters = "cmdstat_cluster|nodes" in info  # This field exists since Redis 7.
-        if not has_counters or master_keys is None or not _began_empty(info, master_keys.count):
+        if not has_counters or master_keys is None or not _started_empty(info, master_keys.count):
             return
         if not _started_recently(master_keys, poll.at) or any(map(CONFIGURED.fullmatch, info)):
             return
@@ -397,21 +404,21 @@ def check_all_masters_empty(
         yield CandidateFinding(replace(finding, subcode="all-masters", ongoing=not has_keys))
 
 
-def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
+def _bytes_replicated_before_restart(poll: PollResult, master_id: str) -> int:
     """Return how many bytes a master replicated before its last restart, as evidence that it had
     data. The result is valid only if the master has sent fewer bytes since the restart.
 
     The calculation uses replication counters that were added in Redis 7. They don't show whether
     the keys were deleted before the restart.
     """
-    info = poll.answers[master].info
-    since = number(info.get("total_net_repl_output_bytes", ""))
-    since //= max(1, number(info.get("connected_slaves", "")))
+    info = poll.answers[master_id].info
+    since = int_or_zero(info.get("total_net_repl_output_bytes", ""))
+    since //= max(1, int_or_zero(info.get("connected_slaves", "")))
     largest = 0
-    for replica in poll.replicas(master):
+    for replica in poll.replicas(master_id):
         replica_info = poll.info_of(replica.id)
         pings = parse_call_count(replica_info.get("cmdstat_ping", ""))
-        sent = number(replica_info.get("total_net_repl_input_bytes", "")) - PING_BYTES * pings
+        sent = int_or_zero(replica_info.get("total_net_repl_input_bytes", "")) - PING_BYTES * pings
         largest = max(largest, sent - since)
     return largest if largest >= max(COPIED_BYTES, since) else 0
 
@@ -424,7 +431,7 @@ def masters_with_stale_data(
     """
     for id_, answer in poll.answers.items():
         has_keys = id_ in keys and keys[id_].count
-        if id_ in already_reported or not answer.own.slots or not has_keys:
+        if id_ in already_reported or not answer.own_entry.slots or not has_keys:
             continue
         waiting = {
             r.id: keys[r.id].persistent
@@ -438,10 +445,10 @@ def masters_with_stale_data(
         if (
             is_stale
             and _started_recently(own, poll.at)
-            and not _began_empty(answer.info, own.count)
+            and not _started_empty(answer.info, own.count)
         ):
             replica = max(waiting, key=lambda item: (waiting[item], item))
-            impact = f"{poll.name(id_)} restarted without {counted(lacking, 'key')}"
+            impact = f"{poll.name_of(id_)} restarted without {counted(lacking, 'key')}"
             finding = takeover_finding(
                 poll, impact, id_, replica, keys[replica].count, own.started_at
             )
@@ -449,27 +456,32 @@ def masters_with_stale_data(
 
 
 def fullest_replica(
-    poll: PollResult, keys: Mapping[str, KeyCount], master: str
+    poll: PollResult, keys: Mapping[str, KeyCount], master_id: str
 ) -> ReplicaIdAndKeyCount:
     """Return the ID of a master's replica with the most keys, and its key count."""
-    replicas = (r.id for r in poll.replicas(master) if r.id in poll.answers and r.id in keys)
+    replicas = (r.id for r in poll.replicas(master_id) if r.id in poll.answers and r.id in keys)
     count, replica = max(((keys[id_].count, id_) for id_ in replicas), default=(0, ""))
     return replica, count
 
 
-def takeover_advice(poll: PollResult, replica: str, replica_key_count: int) -> str:
+def takeover_advice(poll: PollResult, replica_id: str, replica_key_count: int) -> str:
     """Return advice to promote a replica, so that it keeps its keys instead of syncing with its
     empty master.
     """
-    return f"{_takeover_command(poll, replica)}, which still has {replica_key_count:,}"
+    return f"{_takeover_command(poll, replica_id)}, which still has {replica_key_count:,}"
 
 
-def _takeover_command(poll: PollResult, replica: str) -> str:
-    return f"CLUSTER FAILOVER TAKEOVER on {poll.name(replica)}"
+def _takeover_command(poll: PollResult, replica_id: str) -> str:
+    return f"CLUSTER FAILOVER TAKEOVER on {poll.name_of(replica_id)}"
 
 
 def takeover_finding(
-    poll: PollResult, impact: str, master: str, replica: str, replica_key_count: int, since: int
+    poll: PollResult,
+    impact: str,
+    master_id: str,
+    replica_id: str,
+    replica_key_count: int,
+    since: TimeUs,
 ) -> Finding:
     """Build an urgent finding for a master that lost keys which its replica still has. The replica
     will drop those `replica_key_count` keys when it syncs.
@@ -477,9 +489,9 @@ def takeover_finding(
     The finding omits the cause, so that the advice fits even on the narrowest line.
     """
     return Finding(
-        "data-lost", impact, "", (poll.name(master),), since,
-        outlook=f"{poll.name(replica)} will drop these keys within seconds",
-        next_step=takeover_advice(poll, replica, replica_key_count), short_step=_takeover_command(poll, replica),
+        "data-lost", impact, "", (poll.name_of(master_id),), since,
+        outlook=f"{poll.name_of(replica_id)} will drop these keys within seconds",
+        next_step=takeover_advice(poll, replica_id, replica_key_count), short_step=_takeover_command(poll, replica_id),
         subcode="replica-has-keys",
     )  # fmt: skip
 
@@ -526,7 +538,7 @@ def rdb_backup_advice(poll: PollResult, ids: Collection[str]) -> str:
     }  # fmt: skip
     others = [answer.info for id_, answer in poll.answers.items() if id_ not in unread]
     if not unread or not any(
-        info.get("aof_enabled") == "0" or number(info.get("rdb_saves", "")) for info in others
+        info.get("aof_enabled") == "0" or int_or_zero(info.get("rdb_saves", "")) for info in others
     ):
         return ""
     if len(ids) == 1:
@@ -534,21 +546,21 @@ def rdb_backup_advice(poll: PollResult, ids: Collection[str]) -> str:
     return "copy their dump.rdb files before they save"
 
 
-def _began_empty(info: InfoFields, key_count: int) -> bool:
+def _started_empty(info: InfoFields, key_count: int) -> bool:
     """Return whether a Redis server might have started with no data. This is possible if the writes
     since its start can account for all of its keys.
     """
     loaded = info.get("rdb_last_load_keys_loaded")  # This field exists since Redis 7.
-    if number(loaded or ""):
+    if int_or_zero(loaded or ""):
         return False
     # Redis doesn't report how many keys it loaded from the append-only file.
     if info.get("aof_enabled") == "1":
-        written = number(info.get("total_net_input_bytes", ""))
-        size = number(info.get("aof_current_size", ""))
+        written = int_or_zero(info.get("total_net_input_bytes", ""))
+        size = int_or_zero(info.get("aof_current_size", ""))
         if not key_count:
             return size < written + COPIED_BYTES
         # Commands can be twice as long in the file, because relative expiry times become absolute.
         if not _started_without_aof(info) or size >= 2 * written + COPIED_BYTES:
             return False
-    changes = number(info.get("rdb_changes_since_last_save", ""))
+    changes = int_or_zero(info.get("rdb_changes_since_last_save", ""))
     return not key_count or loaded == "0" or (loaded is None and key_count <= changes)

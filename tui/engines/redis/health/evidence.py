@@ -10,10 +10,10 @@ from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.grouping import group_pairs
-from tui.engines.redis.health.queries import is_electable, voting_masters
+from tui.engines.redis.health.queries import is_electable, voting_master_ids
 from tui.engines.redis.health.rejections import MAY_WRITE, MIN_REPLICAS, write_error_and_cause
 from tui.engines.redis.health.replicas import is_link_down, is_replica_paused, is_syncing
-from tui.engines.redis.replies import NodesLine, number
+from tui.engines.redis.replies import NodeEntry, int_or_zero
 from tui.engines.redis.slots import PollResult, slots_text
 from tui.view.format import joined
 
@@ -28,7 +28,7 @@ def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
     """Return the members and the requirements. `findings` includes the running migrations."""
     replicas = group_pairs((line.master, line) for line in poll.lines.values())
     masters = sorted(poll.masters, key=lambda master: master.slots)
-    voters = tuple(poll.names_of(voting_masters(poll)))
+    voters = tuple(poll.names_of(voting_master_ids(poll)))
     requirements = [
         *(r for m in masters for r in _shard_requirements(poll, m, replicas.get(m.id, ()))),
         Requirement("quorum", "the majority of masters", voters, quorum_size(len(masters))),
@@ -38,27 +38,27 @@ def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
         requirements.append(Requirement("operation", subject, nodes, len(nodes)))
     for id_, answer in sorted(poll.answers.items()):
         if is_syncing(poll, answer):
-            nodes = poll.name(answer.own.master), poll.name(id_)
+            nodes = poll.name_of(answer.own_entry.master), poll.name_of(id_)
             requirements.append(Requirement("operation", f"the sync of {nodes[1]}", nodes, 2))
     return Evidence(tuple(poll.names_of(poll.lines)), tuple(requirements))
 
 
 def _shard_requirements(
-    poll: PollResult, master: NodesLine, replicas: Sequence[NodesLine]
+    poll: PollResult, master: NodeEntry, replicas: Sequence[NodeEntry]
 ) -> Iterator[Requirement]:
     """Yield the requirements of one master's slots."""
-    slots, name, info = slots_text(master.slots), poll.name(master.id), poll.info_of(master.id)
+    slots, name, info = slots_text(master.slots), poll.name_of(master.id), poll.info_of(master.id)
     own = [] if poll.is_dead(master.id) or master.id in poll.outages else [master.id]
-    candidates = [r.id for r in replicas if is_electable(poll, r) and _can_win(poll, r)]
+    candidates = [r.id for r in replicas if is_electable(poll, r) and _can_win_election(poll, r)]
     notes = [
-        f"{poll.name(r.id)} can't take over, because {_obstacle(poll, r)}"
+        f"{poll.name_of(r.id)} can't take over, because {_why_not_electable(poll, r)}"
         for r in replicas
         if r.id not in candidates
     ]
     notes += [_FULL_COVERAGE] * (len(poll.masters) > 1)
     nodes = tuple(poll.names_of((*own, *candidates)))
     yield Requirement("data", slots, nodes, leader=name, notes=tuple(notes))
-    minimum = max(number(info.get(MIN_REPLICAS, "")), 1)
+    minimum = max(int_or_zero(info.get(MIN_REPLICAS, "")), 1)
     others = len(replicas) - 1
     # The cluster doesn't prefer a candidate that would accept writes.
     rejecting = [id_ for id_ in candidates if _would_reject_writes(poll, id_, minimum > others)]
@@ -66,7 +66,7 @@ def _shard_requirements(
         note = f"{joined(poll.names_of(rejecting))} would not accept writes after a failover"
         yield Requirement("data", f"writes to {slots}", (name,), notes=(note,))
     linked = [r.id for r in replicas if r.id not in poll.outages and not poll.is_dead(r.id)]
-    if _GOOD_REPLICAS in info and min(number(info[_GOOD_REPLICAS]), len(linked)) >= minimum:
+    if _GOOD_REPLICAS in info and min(int_or_zero(info[_GOOD_REPLICAS]), len(linked)) >= minimum:
         # A promoted replica that has the same setting needs that many replicas too.
         writers = own if any(_GOOD_REPLICAS in poll.info_of(id_) for id_ in candidates) else []
         nodes = tuple(poll.names_of((*writers, *linked)))
@@ -74,9 +74,9 @@ def _shard_requirements(
         yield Requirement("data", subject, nodes, minimum + len(writers))
 
 
-def _obstacle(poll: PollResult, replica: NodesLine) -> str:
+def _why_not_electable(poll: PollResult, replica: NodeEntry) -> str:
     """Return the reason why a replica is not a candidate in a failover."""
-    own = poll.answers[replica.id].own if replica.id in poll.answers else replica
+    own = poll.answers[replica.id].own_entry if replica.id in poll.answers else replica
     if poll.is_dead(replica.id) or replica.id in poll.outages:
         return "it is unavailable"
     if "nofailover" in replica.flags | own.flags:
@@ -84,29 +84,29 @@ def _obstacle(poll: PollResult, replica: NodesLine) -> str:
     return "it reaches too few masters" if is_electable(poll, replica) else "it has no recent copy"
 
 
-def _can_win(poll: PollResult, replica: NodesLine) -> bool:
+def _can_win_election(poll: PollResult, replica: NodeEntry) -> bool:
     """Return whether a replica reaches enough other masters to get the votes of a majority."""
     view = poll.answers[replica.id].known if replica.id in poll.answers else ()
     lost = sum(k.state is not MemberState.ALIVE for k in view if k.slots and k.id != replica.master)
     return not lost or len(poll.masters) - 1 - lost >= quorum_size(len(poll.masters))
 
 
-def _would_reject_writes(poll: PollResult, replica: str, lacks_replicas: bool) -> bool:
+def _would_reject_writes(poll: PollResult, replica_id: str, lacks_replicas: bool) -> bool:
     """Return whether a replica would reject or block writes after its promotion."""
-    info = poll.info_of(replica)
+    info = poll.info_of(replica_id)
     if write_error_and_cause(info)[0] in ("MISCONF", "SAVE", "OOM") or is_replica_paused(info):
         return True
-    master_info = poll.info_of(poll.lines[replica].master)
+    master_info = poll.info_of(poll.lines[replica_id].master)
     if info.get(MAY_WRITE) == "no" and master_info.get(MAY_WRITE) == "yes":
         return True
     return lacks_replicas and _GOOD_REPLICAS in info
 
 
-def unknown_margins(poll: PollResult) -> Iterator[SkippedCheck]:
+def skipped_failover_checks(poll: PollResult) -> Iterator[SkippedCheck]:
     """Yield the requirements that depend on settings that the nodes don't report."""
     stale = [
         id_ for id_, answer in poll.answers.items()
-        if answer.own.master in poll.answers and is_link_down(answer) is not False
+        if answer.own_entry.master in poll.answers and is_link_down(answer) is not False
         and answer.info.get("master_link_down_since_seconds", "").isdigit()
     ]  # fmt: skip
     if stale:
@@ -115,7 +115,7 @@ def unknown_margins(poll: PollResult) -> Iterator[SkippedCheck]:
     if unread := [
         id_
         for id_, answer in poll.answers.items()
-        if number(answer.info.get(_GOOD_REPLICAS, "")) > 1 and MIN_REPLICAS not in answer.info
+        if int_or_zero(answer.info.get(_GOOD_REPLICAS, "")) > 1 and MIN_REPLICAS not in answer.info
     ]:
         yield SkippedCheck(
             MIN_REPLICAS, "CONFIG GET is not permitted", tuple(poll.names_of(unread))

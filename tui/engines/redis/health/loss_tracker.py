@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import (
@@ -26,7 +27,7 @@ from tui.engines.redis.health.data_loss import (
     takeover_finding,
 )
 from tui.engines.redis.replies import SlotRange
-from tui.engines.redis.slots import FEW_KEYS, LASTS_US, PollResult, RedisNodeAnswers
+from tui.engines.redis.slots import FEW_KEYS, LASTS_US, NodeReplies, PollResult
 from tui.view.format import counted
 
 LOSS_REPORTED_US: Final = 3_600_000_000
@@ -43,29 +44,29 @@ class KeyLossTracker:
         """The master of each replica, and that master's slots."""
         self._unreplicated = _UnreplicatedWriteTracker()
 
-    def _track_restart(self, answer: RedisNodeAnswers, at: int) -> None:
+    def _track_restart(self, node: NodeReplies, now: TimeUs) -> None:
         """Record a node's key count, and the keys that it lost if it has restarted."""
-        info, id_ = answer.info, answer.id
-        keys = parse_key_count(info, at)
+        info, id_ = node.info, node.id
+        keys = parse_key_count(info, now)
         if keys is not None:
             before = self._keys.get(id_)
             if before is not None and before.run_id == keys.run_id:
                 keys = keys._replace(started_at=before.started_at)
-            if before is not None and before.run_id != keys.run_id and answer.own.slots:
-                before = adjust_count_for_expiry(before, info, at)
+            if before is not None and before.run_id != keys.run_id and node.own_entry.slots:
+                before = adjust_count_for_expiry(before, info, now)
                 lost = before.persistent - keys.count
                 reported = self._losses.get(id_)
                 if reported is not None and reported.before >= before.count:  # Another restart.
                     self._losses[id_] = reported._replace(remaining=keys.count)
                 elif lost > 0 and (not keys.count or 10 * lost >= before.persistent):
-                    self._losses[id_] = KeyLoss(before.count, before.persistent, keys.count, at)
+                    self._losses[id_] = KeyLoss(before.count, before.persistent, keys.count, now)
             self._keys[id_] = keys
 
-    def _track_promotion(self, answer: RedisNodeAnswers, poll: PollResult) -> None:
+    def _track_promotion(self, node: NodeReplies, poll: PollResult) -> None:
         """Record how many keys were lost when a replica was promoted to master. The key counts of
         the two nodes can differ by a few writes because of timing.
         """
-        id_, own = answer.id, answer.own
+        id_, own = node.id, node.own_entry
         if own.master in poll.lines and poll.lines[own.master].slots:
             self._masters[id_] = own.master, poll.lines[own.master].slots
         if own.master or not own.slots:
@@ -76,7 +77,7 @@ class KeyLossTracker:
             if had.persistent - count >= max(FEW_KEYS, had.persistent // 10):
                 self._losses[id_] = KeyLoss(had.count, had.persistent, count, poll.at, former)
 
-    def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
+    def check(self, poll: PollResult, first_poll_at: TimeUs) -> Iterator[CandidateFinding]:
         for answer in poll.answers.values():
             self._track_restart(answer, poll.at)
             self._track_promotion(answer, poll)
@@ -84,14 +85,14 @@ class KeyLossTracker:
         left = 0
         for id_, loss in list(self._losses.items()):
             key_count = self._keys[id_].count
-            master = poll.answers[id_].own.master if id_ in poll.answers else ""
+            master = poll.answers[id_].own_entry.master if id_ in poll.answers else ""
             if master in self._keys:  # Its former replica was promoted manually.
                 key_count = max(key_count, self._keys[master].count)
             is_reported = master in self._losses and self._losses[master].former_master == id_
             if is_reported or key_count >= loss.persistent or poll.at - loss.at > LOSS_REPORTED_US:
                 del self._losses[id_]
                 continue
-            name = poll.name(id_)
+            name = poll.name_of(id_)
             event = "took over" if loss.former_master else "restarted"
             gone = loss.before - loss.remaining
             replica, replica_keys = fullest_replica(poll, self._keys, id_)
@@ -141,17 +142,17 @@ class _UnreplicatedWriteTracker:
                 yield CandidateFinding(replace(old, next_step="", must_start=(), outlook=""))
 
 
-def _loss_finding(poll: PollResult, id_: str, loss: KeyLoss) -> Finding:
+def _loss_finding(poll: PollResult, node_id: str, loss: KeyLoss) -> Finding:
     """Build a data loss finding for a master. The missing keys don't exist on any replica either."""
-    name, gone = poll.name(id_), loss.before - loss.remaining
+    name, gone = poll.name_of(node_id), loss.before - loss.remaining
     impact = f"{counted(gone, 'key')} {'is' if gone == 1 else 'are'} lost"
     if not loss.former_master:
         short = f"{name} restarted with {loss.remaining:,} keys"
         return Finding(
             "data-lost", impact, f"{short}, down from {loss.before:,}", (name,), loss.at,
-            next_step=rdb_backup_advice(poll, [id_]), short_cause=short, subcode="lost-in-restart",
+            next_step=rdb_backup_advice(poll, [node_id]), short_cause=short, subcode="lost-in-restart",
         )  # fmt: skip
-    former = poll.name(loss.former_master)
+    former = poll.name_of(loss.former_master)
     short = f"{name} took over with {loss.remaining:,} keys"
     finding = Finding(
         "data-lost", impact, f"{short}, but {former} had {loss.before:,}", (name,), loss.at,

@@ -11,17 +11,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.health.ownership import lacking_slots
-from tui.engines.redis.replies import number, parse_call_count
+from tui.engines.redis.health.ownership import slots_unknown_to
+from tui.engines.redis.replies import int_or_zero, parse_call_count
 from tui.engines.redis.slots import (
     LASTS_US,
+    NodeReplies,
     PollResult,
-    RedisNodeAnswers,
     owner_id_per_slot,
     ranges_of,
-    slots_and_verb,
+    slots_phrase,
 )
 from tui.view.format import joined
 
@@ -34,9 +35,9 @@ _RESHARD_COUNTERS: Final = frozenset(("cmdstat_cluster|setslot", "cmdstat_migrat
 SourceAndTargetId = tuple[str, str]
 
 
-def has_resharded(answer: RedisNodeAnswers) -> bool:
+def has_resharded(node: NodeReplies) -> bool:
     """Return whether a process has taken part in a resharding, which might still be running."""
-    return not _RESHARD_COUNTERS.isdisjoint(answer.info)
+    return not _RESHARD_COUNTERS.isdisjoint(node.info)
 
 
 class MigrationTracker:
@@ -45,18 +46,22 @@ class MigrationTracker:
     def __init__(self) -> None:
         self._migrate_calls: dict[str, tuple[int, int]] = {}
         """For each master, its number of MIGRATE calls and the time at which that last changed."""
-        self._previous: dict[str, RedisNodeAnswers] = {}
+        self._previous: dict[str, NodeReplies] = {}
         self._moved_at: dict[tuple[str, str], int] = {}
         """For each source and target, the time at which a slot last changed its owner, if recent."""
 
-    def _track_owners(self, poll: PollResult) -> None:
+    def _track_slot_moves(self, poll: PollResult) -> None:
         """Record the slots that moved between masters. Each node is compared with its own previous
         view, because different nodes reply at different times.
         """
         self._moved_at = {k: at for k, at in self._moved_at.items() if poll.at - at < LASTS_US}
         for id_, answer in poll.answers.items():
             before, self._previous[id_] = self._previous.get(id_, answer), answer
-            if before.own.slots == answer.own.slots or before.own.master or answer.own.master:
+            if (
+                before.own_entry.slots == answer.own_entry.slots
+                or before.own_entry.master
+                or answer.own_entry.master
+            ):
                 continue
             owners = (owner_id_per_slot(each.known) for each in (before, answer))
             for source, target in {*zip(*owners, strict=True)}:
@@ -64,24 +69,24 @@ class MigrationTracker:
                     self._moved_at.pop((target, source), None)
                     self._moved_at[source, target] = poll.at
 
-    def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
+    def check(self, poll: PollResult, first_poll_at: TimeUs) -> Iterator[CandidateFinding]:
         """Record the MIGRATE calls of one poll, and report each migration."""
         for id_, answer in poll.answers.items():
             count = parse_call_count(answer.info.get("cmdstat_migrate", ""))
             if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
                 self._migrate_calls[id_] = count, poll.at
-        self._track_owners(poll)
+        self._track_slot_moves(poll)
         atomic = list(_check_atomic_migrations(poll))
         yield from atomic
         ends: dict[tuple[str, str], dict[int, set[str]]] = {}
         for answer in poll.answers.values():
-            for slot, direction, peer in answer.own.open:
+            for slot, direction, peer in answer.own_entry.open:
                 pair = (answer.id, peer) if direction == "to" else (peer, answer.id)
                 ends.setdefault(pair, {}).setdefault(slot, set()).add(answer.id)
         reported_ends = [{*each.finding.nodes} for each in atomic]
         reported_ends += [{*poll.names_of(pair)} for pair in ends]
-        for source, target in (*sorted(self._moved_at), *_disputed_transfers(poll)):
-            names = poll.name(source), poll.name(target)
+        for source, target in (*sorted(self._moved_at), *_unpropagated_slot_moves(poll)):
+            names = poll.name_of(source), poll.name_of(target)
             if not any(each.issuperset(names) for each in reported_ends):
                 reported_ends.append({*names})
                 impact = f"Slots are migrating from {names[0]} to {names[1]}"
@@ -93,8 +98,8 @@ class MigrationTracker:
             changed_at = self._moved_at.get((source, target), 0)
             # The two ends of a running resharding rarely reply while the same slot is open.
             half = not changed_at and any(open_at != responding for open_at in slots.values())
-            names = poll.name(source), poll.name(target)
-            subject = slots_and_verb(ranges_of(sorted(slots)), "is", "are")
+            names = poll.name_of(source), poll.name_of(target)
+            subject = slots_phrase(ranges_of(sorted(slots)), "is", "are")
             moved_at = max(changed_at, self._migrate_calls.get(source, (0, first_poll_at))[1])
             reported = any(name.startswith("cmdstat_") for name in poll.info_of(source))
             stuck = Finding(
@@ -102,7 +107,7 @@ class MigrationTracker:
                 f"{subject} stuck in migration",
                 f"no keys are moving from {names[0]} to {names[1]}",
                 names,
-                next_step=_repair_step(poll),
+                next_step=_cluster_fix_advice(poll),
                 short_cause="no keys are moving",
                 subcode="half-open" if half else "idle",
             )
@@ -125,14 +130,14 @@ class MigrationTracker:
                 yield CandidateFinding(finding)
 
 
-def _disputed_transfers(poll: PollResult) -> Iterator[SourceAndTargetId]:
+def _unpropagated_slot_moves(poll: PollResult) -> Iterator[SourceAndTargetId]:
     """Yield the source and the target of slots whose move hasn't reached every table yet.
 
     The target has the higher epoch. The tables also differ after a failover, but then one of the two
     nodes has no slots.
     """
     for pair in sorted(poll.slots.transfers):
-        if all(id_ in poll.answers and poll.answers[id_].own.slots for id_ in pair):
+        if all(id_ in poll.answers and poll.answers[id_].own_entry.slots for id_ in pair):
             lines = [line for answer in poll.answers.values() for line in answer.known]
             source, target = sorted(pair, key=lambda n: max(k.epoch for k in lines if k.id == n))
             yield source, target
@@ -140,9 +145,11 @@ def _disputed_transfers(poll: PollResult) -> Iterator[SourceAndTargetId]:
 
 def _check_atomic_migrations(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report the masters of atomic migrations, with the direction if both ends show it."""
-    masters = {id_: answer.info for id_, answer in poll.answers.items() if not answer.own.master}
+    masters = {
+        id_: answer.info for id_, answer in poll.answers.items() if not answer.own_entry.master
+    }
     giving, taking, active = (
-        poll.names_of(id_ for id_, info in masters.items() if number(info.get(field, "")))
+        poll.names_of(id_ for id_, info in masters.items() if int_or_zero(info.get(field, "")))
         for field in _ATOMIC_FIELDS
     )
     if nodes := tuple(dict.fromkeys((*giving, *taking, *active))):
@@ -155,7 +162,7 @@ def _check_atomic_migrations(poll: PollResult) -> Iterator[CandidateFinding]:
         )
 
 
-def _repair_step(poll: PollResult) -> str:
+def _cluster_fix_advice(poll: PollResult) -> str:
     """Return the advice to run `redis-cli --cluster fix`, or the reason not to run it yet.
 
     The command reassigns the slots of any master that it can't see, which then deletes its keys. It
@@ -163,6 +170,6 @@ def _repair_step(poll: PollResult) -> str:
     """
     if absent := poll.names_of(m.id for m in poll.masters if m.id not in poll.answers):
         return f"reach {joined(absent)} first, because redis-cli --cluster fix could delete keys"
-    knowing = [a.id for a in poll.answers.values() if not lacking_slots(poll, a)]
+    knowing = [a.id for a in poll.answers.values() if not slots_unknown_to(poll, a)]
     addresses = [poll.addresses[id_] for id_ in knowing if id_ in poll.addresses]
     return f"run redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"

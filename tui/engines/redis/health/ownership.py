@@ -14,32 +14,32 @@ from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
     Step,
     attach_recovery_steps,
-    best_replica,
+    best_replica_id,
+    key_count_of,
     refusal_finding,
-    reported_keys,
 )
 from tui.engines.redis.replies import SlotRange
 from tui.engines.redis.slots import (
     FEW_KEYS,
     LASTS_US,
+    NodeReplies,
     PollResult,
-    RedisNodeAnswers,
     is_one_slot,
     owner_id_per_slot,
     ranges_of,
-    slots_and_verb,
+    slots_phrase,
     slots_text,
 )
 from tui.view.format import joined, with_verb
 
 
-def lacking_slots(poll: PollResult, answer: RedisNodeAnswers) -> list[int]:
+def slots_unknown_to(poll: PollResult, node: NodeReplies) -> list[int]:
     """Return the hash slots that this node considers unassigned, although other nodes know their
     owner.
     """
-    if answer.id in poll.slots.compared:
-        return poll.slots.lacking.get(answer.id, [])
-    own = owner_id_per_slot(answer.known)
+    if node.id in poll.slots.compared:
+        return poll.slots.lacking.get(node.id, [])
+    own = owner_id_per_slot(node.known)
     return [slot for slot, owner in enumerate(poll.slots.owner) if owner and not own[slot]]
 
 
@@ -47,8 +47,8 @@ def check_incomplete_slot_tables(poll: PollResult) -> Iterator[CandidateFinding]
     """Report masters that have forgotten another master or their own slots."""
     unaware: dict[tuple[str, ...], list[str]] = {}
     for answer in poll.answers.values():
-        owned = poll.slots.of(answer.id)
-        lacking = lacking_slots(poll, answer) if owned and not answer.own.master else []
+        owned = poll.slots.owned_by(answer.id)
+        lacking = slots_unknown_to(poll, answer) if owned and not answer.own_entry.master else []
         if own := [slot for slot in lacking if poll.slots.owner[slot] == answer.id]:
             finding = _forgotten_slots_finding(poll, answer, ranges_of(own))
             yield CandidateFinding(finding, LASTS_US // 2)
@@ -60,37 +60,39 @@ def check_incomplete_slot_tables(poll: PollResult) -> Iterator[CandidateFinding]
         yield CandidateFinding(_unknown_masters_finding(poll, owners, ids), LASTS_US // 2)
 
 
-def _check_reset_master(poll: PollResult, answer: RedisNodeAnswers) -> Iterator[CandidateFinding]:
+def _check_reset_master(poll: PollResult, node: NodeReplies) -> Iterator[CandidateFinding]:
     """Report data loss if a master was reset while other masters have keys. Redis resets only an
     empty master, so its keys must be gone.
     """
-    has_keys = reported_keys(poll, answer.id) or reported_keys(poll, best_replica(poll, answer.id))
-    others = max((reported_keys(poll, m.id) or 0 for m in poll.masters), default=0)
-    if len(answer.known) == 1 and not has_keys and others >= FEW_KEYS:
-        impact = f"{slots_and_verb(poll.slots.of(answer.id), 'holds', 'hold')} no keys"
-        cause = f"{poll.name(answer.id)} was flushed and reset"
-        nodes = (poll.name(answer.id),)
+    has_keys = key_count_of(poll, node.id) or key_count_of(poll, best_replica_id(poll, node.id))
+    others = max((key_count_of(poll, m.id) or 0 for m in poll.masters), default=0)
+    if len(node.known) == 1 and not has_keys and others >= FEW_KEYS:
+        impact = f"{slots_phrase(poll.slots.owned_by(node.id), 'holds', 'hold')} no keys"
+        cause = f"{poll.name_of(node.id)} was flushed and reset"
+        nodes = (poll.name_of(node.id),)
         finding = Finding(
             "data-lost", impact, cause, nodes, subcode="emptied-and-reset", ongoing=True
         )
         yield CandidateFinding(finding, LASTS_US // 2)
 
 
-def _unknown_masters_finding(poll: PollResult, owners: Iterable[str], ids: list[str]) -> Finding:
+def _unknown_masters_finding(
+    poll: PollResult, unknown_ids: Iterable[str], observer_ids: list[str]
+) -> Finding:
     """Build the finding for masters that reject queries because they don't know other masters."""
-    names, others = poll.names_of(ids), poll.names_of(owners)
+    names, others = poll.names_of(observer_ids), poll.names_of(unknown_ids)
     one, subject = len(names) == 1, with_verb(names, "rejects", "reject")
-    if all(poll.answers[id_].refuses_all for id_ in ids):
+    if all(poll.answers[id_].is_cluster_down for id_ in observer_ids):
         impact = f"{subject} all queries (CLUSTERDOWN)"
     else:
-        impact = f"{subject} queries for {slots_text(poll.slots_of(owners))}"
+        impact = f"{subject} queries for {slots_text(poll.slots_of(unknown_ids))}"
     cause = f"{'it does' if one else 'they do'} not know {joined(others)}"
-    meet = _meet_command(poll, owners)
+    meet = _meet_command(poll, unknown_ids)
     subcode, step, outlook = "unknown-dead-master", "", ""
-    if all(len(poll.answers[id_].known) == 1 for id_ in ids):
+    if all(len(poll.answers[id_].known) == 1 for id_ in observer_ids):
         cause = f"{'it knows' if one else 'they know'} no other node"
         subcode, step = "isolated-master", f"run {meet} there"
-    elif not any(poll.is_dead(id_) for id_ in owners):
+    elif not any(poll.is_dead(id_) for id_ in unknown_ids):
         subcode, step = "forgotten-master", f"wait a minute, or run {meet} there"
         outlook = f"{joined(names)} will rediscover {joined(others)} in a minute"
     finding = replace(refusal_finding(subcode, cause), impact=impact, nodes=tuple(names))
@@ -103,7 +105,7 @@ def _meet_command(poll: PollResult, ids: Iterable[str]) -> str:
 
     One command is enough, because the remaining nodes are discovered through gossip.
     """
-    lines = [poll.lines[id_] for id_ in sorted(ids, key=poll.name) if id_ in poll.lines]
+    lines = [poll.lines[id_] for id_ in sorted(ids, key=poll.name_of) if id_ in poll.lines]
     addresses = (f"{line.ip} {line.port}" for line in lines if line.ip and line.port)
     return f"CLUSTER MEET {next(addresses, 'IP PORT')}"
 
@@ -116,34 +118,34 @@ def _add_slots_command(slots: list[SlotRange]) -> str:
 
 
 def _forgotten_slots_finding(
-    poll: PollResult, answer: RedisNodeAnswers, slots: list[SlotRange]
+    poll: PollResult, node: NodeReplies, slots: list[SlotRange]
 ) -> Finding:
     """Build a finding for a master that has forgotten some of its own hash slots. Other nodes still
     redirect clients to it for those slots.
     """
-    name = poll.name(answer.id)
-    impact = f"{slots_and_verb(slots, 'cannot')} be read or written"
+    name = poll.name_of(node.id)
+    impact = f"{slots_phrase(slots, 'cannot')} be read or written"
     owns = f"{name} does not know that it owns {'it' if is_one_slot(slots) else 'them'}"
-    if answer.refuses_all and answer.own.slots:
+    if node.is_cluster_down and node.own_entry.slots:
         impact = f"{name} rejects all queries (CLUSTERDOWN)"
         owns = f"it does not know that it owns {slots_text(slots)}"
     add_slots = f"{_add_slots_command(slots)} there"
-    if len(answer.known) > 1:
+    if len(node.known) > 1:
         finding = refusal_finding("own-slots-missing", owns, next_step=add_slots)
         return replace(finding, impact=impact, nodes=(name,))
     cause = short = f"{name} was reset"
     subcode = "reset"
-    successor = best_replica(poll, answer.id)
-    key_count = reported_keys(poll, successor) if successor in poll.answers else 0
-    if not reported_keys(poll, answer.id) and not key_count:
+    successor = best_replica_id(poll, node.id)
+    key_count = key_count_of(poll, successor) if successor in poll.answers else 0
+    if not key_count_of(poll, node.id) and not key_count:
         cause += " and its keys are lost"
         subcode = "reset-empty"
     if successor in poll.answers:
         kept = f", which still has {key_count:,}" if key_count else ""
-        step = Step("takeover", f"TAKEOVER on {poll.name(successor)}{kept}")
-        outlook = f"No recovery until you promote {poll.name(successor)} (TAKEOVER)"
+        step = Step("takeover", f"TAKEOVER on {poll.name_of(successor)}{kept}")
+        outlook = f"No recovery until you promote {poll.name_of(successor)} (TAKEOVER)"
     else:
-        meet = _meet_command(poll, (m.id for m in poll.masters if m.id != answer.id))
+        meet = _meet_command(poll, (m.id for m in poll.masters if m.id != node.id))
         step = Step("meet", f"{meet} there, then {add_slots}")
         outlook = f"No recovery until you reassign the slots to {name}"
     finding = attach_recovery_steps(refusal_finding(subcode, cause, short), [step])
@@ -154,7 +156,7 @@ def check_two_clusters(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report that the polled nodes form two separate clusters. Clients then get different data from
     different nodes.
     """
-    others = poll.names_of(a.id for a in poll.foreign if a.own.slots)
+    others = poll.names_of(a.id for a in poll.foreign if a.own_entry.slots)
     if others and poll.masters:
         one, other = min(poll.names_of(master.id for master in poll.masters)), others[0]
         impact = f"{one} and {other} have different data (two clusters)"
@@ -170,8 +172,8 @@ def check_disputed_slots(poll: PollResult) -> Iterator[CandidateFinding]:
     than a normal change takes to propagate.
     """
     for (owner, other), slots in poll.slots.redirect_loops.items():
-        names = poll.name(owner), poll.name(other)
-        impact = f"{slots_and_verb(ranges_of(slots), 'cannot')} be read or written"
+        names = poll.name_of(owner), poll.name_of(other)
+        impact = f"{slots_phrase(ranges_of(slots), 'cannot')} be read or written"
         short = f"{names[0]} redirects clients to {names[1]}"
         cause = f"{short}, which redirects them back"
         finding = Finding(
@@ -179,9 +181,9 @@ def check_disputed_slots(poll: PollResult) -> Iterator[CandidateFinding]:
         )
         yield CandidateFinding(finding, LASTS_US, slots[0])
     for owners, slots in poll.slots.contested.items():
-        names = tuple(map(poll.name, owners))
+        names = tuple(map(poll.name_of, owners))
         count_text = "two" if len(owners) == 2 else str(len(owners))
-        impact = f"{slots_and_verb(ranges_of(slots), 'has', 'have')} {count_text} masters"
+        impact = f"{slots_phrase(ranges_of(slots), 'has', 'have')} {count_text} masters"
         cause = f"{joined(names)} {'both' if len(owners) == 2 else 'all'} accept writes"
         finding = Finding("owners-disagree", impact, cause, names, subcode="several-masters")
         yield CandidateFinding(finding, LASTS_US, slots[0])

@@ -22,8 +22,8 @@ from tui.engines.redis.health.advice import (
     recovery_steps,
     refusal_finding,
 )
-from tui.engines.redis.health.ownership import check_incomplete_slot_tables, lacking_slots
-from tui.engines.redis.replies import NodesLine, SlotRange
+from tui.engines.redis.health.ownership import check_incomplete_slot_tables, slots_unknown_to
+from tui.engines.redis.replies import NodeEntry, SlotRange
 from tui.engines.redis.slots import (
     BUSY_OUTAGES,
     FULL,
@@ -31,11 +31,11 @@ from tui.engines.redis.slots import (
     OUTAGE_STEPS,
     OUTAGE_TEXT,
     SILENT_OUTAGES,
+    NodeReplies,
     Outage,
     PollResult,
-    RedisNodeAnswers,
     is_one_slot,
-    slots_and_verb,
+    slots_phrase,
     slots_text,
 )
 from tui.view.format import joined, with_verb
@@ -46,31 +46,31 @@ UNNOTICED: Final = "-unnoticed"
 """The suffix of the subcode while the peers of a silent master still mark it as alive."""
 
 
-def _slot_masters(poll: PollResult) -> list[RedisNodeAnswers]:
-    return [a for a in poll.answers.values() if a.own.slots] or list(poll.answers.values())
+def _slot_masters(poll: PollResult) -> list[NodeReplies]:
+    return [a for a in poll.answers.values() if a.own_entry.slots] or list(poll.answers.values())
 
 
 def _are_all_queries_rejected(poll: PollResult) -> bool:
-    return all(answer.refuses_all for answer in _slot_masters(poll))
+    return all(answer.is_cluster_down for answer in _slot_masters(poll))
 
 
-def _unavailable_masters(poll: PollResult) -> list[NodesLine]:
+def _unavailable_masters(poll: PollResult) -> list[NodeEntry]:
     """Return the masters that are marked as dead and whose slots have not been taken over.
 
     If the cluster is down, also return the stopped, hung and busy masters, unless unassigned slots
     are enough to explain the outage.
     """
-    dead = [m for m in poll.masters if poll.is_dead(m.id) and poll.slots.of(m.id)]
-    if not _are_all_queries_rejected(poll) or (poll.slots.of("") and not dead):
+    dead = [m for m in poll.masters if poll.is_dead(m.id) and poll.slots.owned_by(m.id)]
+    if not _are_all_queries_rejected(poll) or (poll.slots.owned_by("") and not dead):
         return dead
     kinds = (*SILENT_OUTAGES, *BUSY_OUTAGES, "loading")
     silent = {id_ for id_, outage in poll.outages.items() if outage in kinds}
-    return [m for m in poll.masters if m in dead or (m.id in silent and poll.slots.of(m.id))]
+    return [m for m in poll.masters if m in dead or (m.id in silent and poll.slots.owned_by(m.id))]
 
 
 def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a cluster that is down, slots that aren't served, and masters that are cut off."""
-    unowned = poll.slots.of("")
+    unowned = poll.slots.owned_by("")
     dead = _unavailable_masters(poll)
     names = tuple(poll.names_of(m.id for m in dead))
     since = min((poll.last_pong_us(m.id) for m in dead), default=0)
@@ -87,34 +87,34 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(replace(finding, short="All queries fail (CLUSTERDOWN)"))
         return
     if unowned:
-        impact = f"{slots_and_verb(unowned, 'cannot')} be read or written"
+        impact = f"{slots_phrase(unowned, 'cannot')} be read or written"
         yield CandidateFinding(
             Finding("queries-refused", impact, "no master owns them", subcode="unowned-slots")
         )
     if dead:
-        impact = f"{slots_and_verb(ranges, 'cannot')} be read or written"
+        impact = f"{slots_phrase(ranges, 'cannot')} be read or written"
         yield CandidateFinding(
             replace(_masters_down_finding(poll, dead, []), impact=impact, nodes=names, since=since)
         )
     yield from check_incomplete_slot_tables(poll)
     for answer in _slot_masters(poll):
-        if answer.refuses_all and answer.own.slots and not lacking_slots(poll, answer):
-            impact = f"{poll.name(answer.id)} rejects all queries (CLUSTERDOWN)"
+        if answer.is_cluster_down and answer.own_entry.slots and not slots_unknown_to(poll, answer):
+            impact = f"{poll.name_of(answer.id)} rejects all queries (CLUSTERDOWN)"
             finding = _diagnose_rejecting_master(poll, answer)
-            finding = replace(finding, impact=impact, nodes=(poll.name(answer.id),))
+            finding = replace(finding, impact=impact, nodes=(poll.name_of(answer.id),))
             # If the whole cluster was just down, that time counts toward this node's outage too.
             rejecting_us = poll.at - poll.rejecting_since[answer.id]
             yield CandidateFinding(finding, max(0, LASTS_US // 2 - rejecting_us))
 
 
-def _diagnose_rejecting_master(poll: PollResult, answer: RedisNodeAnswers) -> Finding:
+def _diagnose_rejecting_master(poll: PollResult, node: NodeReplies) -> Finding:
     """Diagnose why one master rejects queries while other masters serve theirs."""
-    masters = [line for line in answer.known if line.slots]
+    masters = [line for line in node.known if line.slots]
     if 2 * sum(m.state is MemberState.ALIVE for m in masters) > len(masters):
         if dead := poll.names_of(m.id for m in masters if m.state is MemberState.DEAD):
             return refusal_finding("marks-master-dead", f"it has marked {joined(dead)} as dead")
         return refusal_finding("rejoin-delay", "it waits a few seconds after rejoining")
-    successor = {poll.slots.owner[first] for first, _ in answer.own.slots} - {answer.id, ""}
+    successor = {poll.slots.owner[first] for first, _ in node.own_entry.slots} - {node.id, ""}
     takeover = f", and {joined(poll.names_of(successor))} took over its slots" if successor else ""
     cause = "it cannot reach a majority of masters"
     return refusal_finding("minority-master", f"{cause}{takeover}", cause, CHECK_BUS)
@@ -125,10 +125,10 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     group: dict[Outage, list[str]] = {}
     already_reported = {m.id for m in _unavailable_masters(poll)}
     for id_, outage in poll.outages.items():
-        if poll.slots.of(id_) and id_ not in already_reported:
+        if poll.slots.owned_by(id_) and id_ not in already_reported:
             group.setdefault(outage, []).append(id_)
     for id_ in group.pop("max-clients", ()):
-        name = poll.name(id_)
+        name = poll.name_of(id_)
         finding = refusal_finding(
             "max-clients",
             "existing connections work, but new ones are rejected",
@@ -147,17 +147,18 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         short = f"{joined(names)} {OUTAGE_TEXT[outage][len(ids) > 1]}"
         cause = f"{short}, but no peer has detected it yet" if unnoticed else short
         ranges = poll.slots_of(ids)
-        impact = f"{slots_and_verb(ranges, 'is', 'are')} not served"
+        impact = f"{slots_phrase(ranges, 'is', 'are')} not served"
         certain = outage in ("refused", "wrong-address", *BUSY_OUTAGES)
         min_duration_us = 0 if certain else LASTS_US // 2
         silent = [poll.lines[id_] for id_ in ids if outage in SILENT_OUTAGES and id_ in poll.lines]
         orphans = [
             m
             for m in silent
-            if not _can_elect(poll) or not any(is_electable(poll, r) for r in poll.replicas(m.id))
+            if not _has_master_quorum(poll)
+            or not any(is_electable(poll, r) for r in poll.replicas(m.id))
         ]
         if orphans and outage == "refused":
-            cause = _forecast_outage(poll, short, orphans)
+            cause = _append_outage_warning(poll, short, orphans)
         start = tuple(poll.names_of(master.id for master in orphans))
         outlook = (
             SCRIPT_ENDS if outage in BUSY_OUTAGES else describe_expected_recovery(poll, orphans)
@@ -175,19 +176,19 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, min_duration_us)
 
 
-def _forecast_outage(poll: PollResult, cause: str, orphans: list[NodesLine]) -> str:
+def _append_outage_warning(poll: PollResult, cause: str, lost_masters: list[NodeEntry]) -> str:
     """Extend the cause for stopped masters that no replica can replace. Until their peers mark them
     as failed, only their own slots are affected.
     """
     spread = "so all queries will soon be rejected (CLUSTERDOWN)"
-    if not _can_elect(poll):
+    if not _has_master_quorum(poll):
         return f"{cause} and too few masters are left, {spread}"
-    replicas = describe_down_nodes(poll, _down_replicas(poll, orphans))
+    replicas = describe_down_nodes(poll, _down_replica_ids(poll, lost_masters))
     causes = ", ".join((cause, *replicas, "no replica can take over"))
     return f"{causes}, {spread} unless cluster-require-full-coverage is no"
 
 
-def _down_replicas(poll: PollResult, masters: list[NodesLine]) -> list[str]:
+def _down_replica_ids(poll: PollResult, masters: list[NodeEntry]) -> list[str]:
     """Return the stopped and hung replicas of these masters."""
     replicas = (replica.id for master in masters for replica in poll.replicas(master.id))
     return [r for r in replicas if poll.is_dead(r) or poll.outages.get(r) in SILENT_OUTAGES]
@@ -219,19 +220,19 @@ def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Fin
     return refusal_finding("no-majority", cause, next_step=CHECK_BUS)
 
 
-def voting_masters(poll: PollResult) -> list[str]:
+def voting_master_ids(poll: PollResult) -> list[str]:
     """Return the IDs of the masters that can vote in an election."""
     silent = {id_ for id_, outage in poll.outages.items() if outage in SILENT_OUTAGES}
     return [m.id for m in poll.masters if not poll.is_dead(m.id) and m.id not in silent]
 
 
-def _can_elect(poll: PollResult) -> bool:
+def _has_master_quorum(poll: PollResult) -> bool:
     """Return whether enough masters remain to elect a replica."""
-    return 2 * len(voting_masters(poll)) > len(poll.masters)
+    return 2 * len(voting_master_ids(poll)) > len(poll.masters)
 
 
 def _masters_down_finding(
-    poll: PollResult, unavailable: list[NodesLine], ranges: list[SlotRange]
+    poll: PollResult, unavailable: list[NodeEntry], ranges: list[SlotRange]
 ) -> Finding:
     """Build a finding for masters that are down. It names the replicas that can take over, or
     recommends an action if none can.
@@ -243,7 +244,7 @@ def _masters_down_finding(
 
 
 def _diagnose_down_masters(
-    poll: PollResult, unavailable: list[NodesLine], ranges: list[SlotRange]
+    poll: PollResult, unavailable: list[NodeEntry], ranges: list[SlotRange]
 ) -> tuple[Finding, list[Step]]:
     """Explain why masters are down. Return a finding that gives the cause and the nodes to start,
     and a list of recommended actions.
@@ -267,7 +268,7 @@ def _diagnose_down_masters(
         m.id: [r for r in poll.replicas(m.id) if is_electable(poll, r)] for m in unavailable
     }
     orphans = [m for m in unavailable if not successors[m.id]]
-    if not _can_elect(poll) and len(orphans) < len(unavailable):
+    if not _has_master_quorum(poll) and len(orphans) < len(unavailable):
         subcode, prospect = "too-few-voters", "too few masters are left to vote"
         orphans = unavailable
     elif orphans:
@@ -275,10 +276,10 @@ def _diagnose_down_masters(
     else:
         able = poll.names_of(r.id for item in successors.values() for r in item)
         subcode, prospect = "failover-expected", f"{joined(able)} can take over{over}"
-    down = (*(m.id for m in unavailable), *_down_replicas(poll, orphans))
+    down = (*(m.id for m in unavailable), *_down_replica_ids(poll, orphans))
     causes = (*describe_down_nodes(poll, down), prospect)
     finding = refusal_finding(subcode, ", ".join(causes), clauses[0])
-    start = tuple(poll.names_of(m.id for m in orphans if not poll.is_cut_off(m.id)))
+    start = tuple(poll.names_of(m.id for m in orphans if not poll.is_up_but_marked_dead(m.id)))
     return replace(finding, must_start=start), recovery_steps(poll, orphans)
 
 
@@ -296,7 +297,7 @@ def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
     states: dict[str, list[str]] = {state: [] for state in _DOWN_TEXT}
     for id_ in ids:
         outage = "busy-script" if poll.is_busy(id_) else poll.outages.get(id_, "refused")
-        outage = "cut-off" if poll.is_cut_off(id_) else outage
+        outage = "cut-off" if poll.is_up_but_marked_dead(id_) else outage
         states[outage if outage in states else "refused"].append(id_)
     return [
         f"{with_verb(poll.names_of(group), 'is', 'are')} {_DOWN_TEXT[state]}"
@@ -305,14 +306,14 @@ def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
     ]
 
 
-def is_electable(poll: PollResult, replica: NodesLine) -> bool:
+def is_electable(poll: PollResult, replica: NodeEntry) -> bool:
     """Return whether Redis can elect this replica.
 
     Redis doesn't elect a replica that has `nofailover` or has never synced, or one that is too far
     behind. That limit is a setting, so a replica that hasn't been elected within `ELECTED_US` is
     assumed to be ineligible.
     """
-    own = poll.answers[replica.id].own if replica.id in poll.answers else replica
+    own = poll.answers[replica.id].own_entry if replica.id in poll.answers else replica
     flags = replica.flags | own.flags
     if poll.is_dead(replica.id) or replica.id in poll.outages or "nofailover" in flags:
         return False

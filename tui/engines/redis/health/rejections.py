@@ -7,12 +7,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import parse_key_count
-from tui.engines.redis.replies import InfoFields, client_calls, count_denied_commands, number
+from tui.engines.redis.replies import (
+    InfoFields,
+    count_denied_commands,
+    int_or_zero,
+    total_client_calls,
+)
 from tui.engines.redis.slots import LASTS_US, PollResult, slots_text
-from tui.view.format import joined, size, with_verb
+from tui.view.format import format_bytes, joined, with_verb
 
 PAUSED_US: Final = 2_000_000
 """A write pause must last this long to be reported. A failover pauses writes for less, and a
@@ -55,28 +61,30 @@ class PermissionErrorTracker:
         self._denied_at: dict[str, int] = {}
         """The time at which each master last denied all of its clients."""
 
-    def _track_denied_commands(self, node_id: str, served: int, denied: int, at: int) -> None:
+    def _track_denied_commands(
+        self, node_id: str, served_count: int, denied_count: int, now: TimeUs
+    ) -> None:
         """Track whether a master rejects all of its clients with permission errors. A single
         rejected client among many doesn't count.
         """
-        had_served, had_denied, since = self.counts.get(node_id, (served, denied, at))
-        if served > had_served:
+        had_served, had_denied, since = self.counts.get(node_id, (served_count, denied_count, now))
+        if served_count > had_served:
             self._denied_at.pop(node_id, None)
-        elif denied >= had_denied + DENIED_MIN:
-            self._denied_at[node_id] = at
-        elif at - since < REFUSED_US:
+        elif denied_count >= had_denied + DENIED_MIN:
+            self._denied_at[node_id] = now
+        elif now - since < REFUSED_US:
             self.counts[node_id] = had_served, had_denied, since
             return
-        self.counts[node_id] = served, denied, at
+        self.counts[node_id] = served_count, denied_count, now
 
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         for node_id, answer in poll.answers.items():
-            if answer.own.slots and (denied := count_denied_commands(answer.info)):
-                served = client_calls(answer.info)
+            if answer.own_entry.slots and (denied := count_denied_commands(answer.info)):
+                served = total_client_calls(answer.info)
                 self._track_denied_commands(node_id, served, denied, poll.at)
         ids = [
             node_id for node_id, at in self._denied_at.items()
-            if poll.at - at < REFUSED_US and node_id in poll.answers and poll.slots.of(node_id)
+            if poll.at - at < REFUSED_US and node_id in poll.answers and poll.slots.owned_by(node_id)
         ]  # fmt: skip
         if ids:
             names = poll.names_of(ids)
@@ -107,7 +115,11 @@ class WriteErrorTracker:
                 if counts[error] > count:
                     self._rejected_at[node_id, error] = poll.at
             self.counts[node_id] = counts
-            if not answer.own.slots or answer.refuses_all or not poll.slots.of(node_id):
+            if (
+                not answer.own_entry.slots
+                or answer.is_cluster_down
+                or not poll.slots.owned_by(node_id)
+            ):
                 continue
             error, cause = write_error_and_cause(answer.info)
             for recent_error in REFUSALS if not error else ():
@@ -115,7 +127,7 @@ class WriteErrorTracker:
                 if poll.at - rejected_at < REFUSED_US:
                     error, cause = recent_error, REFUSALS[recent_error]
             if error in REFUSALS:
-                refusing[node_id] = f"{poll.name(node_id)} {cause} ({error})"
+                refusing[node_id] = f"{poll.name_of(node_id)} {cause} ({error})"
                 errors.add(error)
             elif error:
                 doubtful.append(node_id)
@@ -127,7 +139,7 @@ class WriteErrorTracker:
             causes = list(refusing.values())
             if len(causes) == 1 and errors == {"OOM"}:
                 used, limit = _used_and_max_memory_bytes(poll.answers[next(iter(refusing))].info)
-                causes.append(f"it uses {size(used)} of {size(limit)}")
+                causes.append(f"it uses {format_bytes(used)} of {format_bytes(limit)}")
             finding = Finding(
                 "writes-refused", impact, ", ".join(causes), nodes,
                 short_cause=causes[0], subcode="-".join(sorted(errors)).lower(),
@@ -135,9 +147,11 @@ class WriteErrorTracker:
             )  # fmt: skip
             yield CandidateFinding(finding, min_duration_us)
         for node_id in doubtful:
-            name = poll.name(node_id)
+            name = poll.name_of(node_id)
             short = "writes fail by default"
-            cause = f"by default, it then rejects writes to {slots_text(poll.slots.of(node_id))}"
+            cause = (
+                f"by default, it then rejects writes to {slots_text(poll.slots.owned_by(node_id))}"
+            )
             impact = f"{name} cannot save to disk"
             finding = Finding(
                 "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed",
@@ -151,7 +165,7 @@ def check_write_permissions(poll: PollResult) -> Iterator[CandidateFinding]:
     is taken to be deliberate.
     """
     results = {id_: answer.info.get(MAY_WRITE) for id_, answer in poll.answers.items()}
-    ids = [id_ for id_, result in results.items() if result == "no" and poll.slots.of(id_)]
+    ids = [id_ for id_, result in results.items() if result == "no" and poll.slots.owned_by(id_)]
     if ids and "yes" in results.values():
         names = poll.names_of(ids)
         cause = f"the default user can't write on {joined(names)}"
@@ -167,7 +181,7 @@ def check_redirects(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report nodes that redirect clients by hostname to a master that announces none."""
     pairs = [
         (id_, target) for id_, answer in poll.answers.items()
-        for target, entry in answer.offsets.items() if not entry.has_endpoint and poll.slots.of(target)
+        for target, entry in answer.offsets.items() if not entry.has_endpoint and poll.slots.owned_by(target)
     ]  # fmt: skip
     if pairs:
         sources, targets = (poll.names_of({*ids}) for ids in zip(*pairs, strict=True))
@@ -182,13 +196,15 @@ def check_redirects(poll: PollResult) -> Iterator[CandidateFinding]:
 
 
 def _error_count(info: InfoFields, error: str) -> int:
-    return number(info.get(f"errorstat_{error}", "").removeprefix("count="))
+    return int_or_zero(info.get(f"errorstat_{error}", "").removeprefix("count="))
 
 
 def _used_and_max_memory_bytes(info: InfoFields) -> tuple[int, int]:
     """Return the memory that counts toward the limit, and `maxmemory`, in bytes."""
-    used = number(info.get("used_memory", "")) - number(info.get("mem_not_counted_for_evict", ""))
-    return used, number(info.get("maxmemory", ""))
+    used = int_or_zero(info.get("used_memory", "")) - int_or_zero(
+        info.get("mem_not_counted_for_evict", "")
+    )
+    return used, int_or_zero(info.get("maxmemory", ""))
 
 
 def _can_evict(info: InfoFields) -> bool:
@@ -212,10 +228,10 @@ def write_error_and_cause(info: InfoFields) -> tuple[str, str]:
     used, limit = _used_and_max_memory_bytes(info)
     if limit and used > limit and not _can_evict(info):
         return "OOM", REFUSALS["OOM"]
-    good, wanted = info.get("min_slaves_good_slaves", ""), number(info.get(MIN_REPLICAS, ""))
+    good, wanted = info.get("min_slaves_good_slaves", ""), int_or_zero(info.get(MIN_REPLICAS, ""))
     if good == "0":
         return "NOREPLICAS", "has no good replica"
-    if good.isdigit() and number(good) < wanted:
+    if good.isdigit() and int_or_zero(good) < wanted:
         return "NOREPLICAS", f"has {good} of {wanted} required replicas"
     if info.get("role") == "slave":
         return "READONLY", REFUSALS["READONLY"]
@@ -227,7 +243,7 @@ def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
     by_reason: dict[str, list[str]] = {}
     for node_id, answer in poll.answers.items():
         paused = answer.info.get("paused_actions", "none") != "none"
-        if paused and not answer.refuses_all and poll.slots.of(node_id):
+        if paused and not answer.is_cluster_down and poll.slots.owned_by(node_id):
             by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(node_id)
     for reason, ids in by_reason.items():
         names = poll.names_of(ids)

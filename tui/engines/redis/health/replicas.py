@@ -8,15 +8,15 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding, IsUnsettled
-from tui.engines.redis.health.advice import rejoin_steps, with_steps
+from tui.engines.redis.health.advice import rejoin_steps, with_advice
 from tui.engines.redis.health.queries import describe_down_nodes
-from tui.engines.redis.replies import InfoFields, NodesLine, number
+from tui.engines.redis.replies import InfoFields, NodeEntry, int_or_zero
 from tui.engines.redis.slots import (
     LASTS_US,
     OUTAGE_TEXT,
+    NodeReplies,
     PollResult,
-    RedisNodeAnswers,
-    slots_and_verb,
+    slots_phrase,
 )
 from tui.view.format import joined, singular_or_plural, with_verb
 
@@ -30,22 +30,22 @@ _DISK_ERRORS: Final = {
 """For each `INFO` field that reports a disk error, the failed action and the command to repeat it."""
 
 
-def is_link_down(answer: RedisNodeAnswers) -> bool | None:
+def is_link_down(node: NodeReplies) -> bool | None:
     """Return whether a replica receives nothing from its master, or None if it is too early to say.
 
     Redis reports no downtime for a link that was never up.
     """
-    info = answer.info
-    if not answer.own.master or info.get("master_link_status", "up") == "up":
+    info = node.info
+    if not node.own_entry.master or info.get("master_link_status", "up") == "up":
         return False
     if info.get("master_sync_in_progress") == "1":
         # A replica that its master rejects also reports a sync repeatedly, but never receives data.
-        begun = number(info.get("master_sync_read_bytes", "1"))
+        begun = int_or_zero(info.get("master_sync_read_bytes", "1"))
         return False if begun else None
     since = info.get("master_link_down_since_seconds", "")
     if since.isdigit():
-        return number(since) >= LINK_DOWN_S or None
-    return True if number(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
+        return int_or_zero(since) >= LINK_DOWN_S or None
+    return True if int_or_zero(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
 
 
 def is_replica_paused(info: InfoFields) -> bool:
@@ -55,17 +55,17 @@ def is_replica_paused(info: InfoFields) -> bool:
     """
     if "paused_actions" in info:
         return info["paused_actions"] != "none"
-    received, applied = (number(info.get(f"slave_{n}repl_offset", "")) for n in ("read_", ""))
-    is_blocked = "cmdstat_client|pause" in info and number(info.get("blocked_clients", "")) > 0
+    received, applied = (int_or_zero(info.get(f"slave_{n}repl_offset", "")) for n in ("read_", ""))
+    is_blocked = "cmdstat_client|pause" in info and int_or_zero(info.get("blocked_clients", "")) > 0
     return is_blocked and received > applied
 
 
 def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report nodes that can't store their data, unless `WriteErrorTracker` reports the error."""
     for id_, answer in poll.answers.items():
-        name, info = poll.name(id_), answer.info
+        name, info = poll.name_of(id_), answer.info
         for field, (action, command) in _DISK_ERRORS.items():
-            is_reported = answer.own.slots and field != "aof_last_bgrewrite_status"
+            is_reported = answer.own_entry.slots and field != "aof_last_bgrewrite_status"
             is_unused = field.startswith("aof_") and info.get("aof_enabled") == "0"
             if info.get(field, "ok") != "ok" and not is_reported and not is_unused:
                 finding = Finding(
@@ -74,7 +74,7 @@ def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
                 )  # fmt: skip
                 yield CandidateFinding(finding)
                 break
-        if answer.own.master and is_replica_paused(info):
+        if answer.own_entry.master and is_replica_paused(info):
             finding = Finding(
                 "copies-missing", f"{name} doesn't apply its master's writes", "its clients are paused",
                 (name,), next_step="run CLIENT UNPAUSE there", subcode="replica-client-pause",
@@ -82,27 +82,27 @@ def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
             yield CandidateFinding(finding, LASTS_US // 2)
 
 
-def _is_listed_by_master(poll: PollResult, master: str, replica: NodesLine) -> bool:
+def _is_listed_by_master(poll: PollResult, master_id: str, replica: NodeEntry) -> bool:
     """Return whether a master lists a replica as connected, even if its initial sync is pending."""
-    info = poll.info_of(master)
+    info = poll.info_of(master_id)
     listed = (value for name, value in info.items() if re.fullmatch(r"slave\d+", name))
     return any(f",port={replica.port}," in value for value in listed)
 
 
-def is_syncing(poll: PollResult, answer: RedisNodeAnswers) -> bool:
+def is_syncing(poll: PollResult, node: NodeReplies) -> bool:
     """Return whether a replica is connecting to its master, awaits a full sync or receives one.
 
     A master can delay a diskless sync for any time, during which only the master reports it.
     """
-    master, link = answer.own.master, is_link_down(answer)
-    if master and answer.info.get("master_sync_in_progress") == "1":
+    master, link = node.own_entry.master, is_link_down(node)
+    if master and node.info.get("master_sync_in_progress") == "1":
         return True
-    is_awaited = link is None or (link and _is_listed_by_master(poll, master, answer.own))
+    is_awaited = link is None or (link and _is_listed_by_master(poll, master, node.own_entry))
     return master in poll.answers and is_awaited
 
 
-def _stalled_replicas(
-    poll: PollResult, master: str, replicas: Iterable[NodesLine]
+def _stalled_replica_ids(
+    poll: PollResult, master_id: str, replicas: Iterable[NodeEntry]
 ) -> tuple[list[str], IsUnsettled]:
     """Return the running replicas that receive no data from their master. The second return value
     is true if the diagnosis is still uncertain.
@@ -112,11 +112,11 @@ def _stalled_replicas(
     for replica in replicas:
         answer = poll.answers.get(replica.id)
         if answer is None:
-            broken = poll.info_of(master).get("connected_slaves") == "0"
+            broken = poll.info_of(master_id).get("connected_slaves") == "0"
             uncertain |= broken
         else:
             link = is_link_down(answer)
-            if link is not False and _is_listed_by_master(poll, master, replica):
+            if link is not False and _is_listed_by_master(poll, master_id, replica):
                 link = False  # Its master is preparing the sync.
             broken, uncertain = link is not False, uncertain or link is None
         if broken:
@@ -136,7 +136,7 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         master.id for master in poll.masters
         if master.id in poll.answers and master.id not in poll.successors.values()
         and not poll.replicas(master.id)
-        and number(poll.answers[master.id].info.get("second_repl_offset", "")) > 0
+        and int_or_zero(poll.answers[master.id].info.get("second_repl_offset", "")) > 0
     ]  # fmt: skip
     if not dead_masters or not promoted:
         return
@@ -147,21 +147,21 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
 def _last_copy_finding(
     poll: PollResult, master_ids: list[str], dead_ids: Collection[str], outcome: str, subcode: str
 ) -> CandidateFinding:
-    impact = f"{slots_and_verb(poll.slots_of(master_ids), 'has', 'have')} one copy left"
+    impact = f"{slots_phrase(poll.slots_of(master_ids), 'has', 'have')} one copy left"
     causes = (*describe_down_nodes(poll, dead_ids), outcome)
     nodes = (*poll.names_of(master_ids), *poll.names_of(dead_ids))
     finding = Finding(
         "copies-missing", impact, ", ".join(causes), nodes, short_cause=causes[0], subcode=subcode
     )
-    return CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_ids)))
+    return CandidateFinding(with_advice(finding, rejoin_steps(poll, dead_ids)))
 
 
-def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> bool:
+def _was_promoted(poll: PollResult, master_id: str, dead_masters: list[str]) -> bool:
     """Return whether there is evidence that a master replaced one of `dead_masters`.
     The result of `map_dead_masters_to_successors` isn't enough, because it can be a guess.
     """
-    promotion_offset = number(poll.info_of(master).get("second_repl_offset", ""))
-    return poll.former_masters.get(master) in dead_masters or promotion_offset > 0
+    promotion_offset = int_or_zero(poll.info_of(master_id).get("second_repl_offset", ""))
+    return poll.former_masters.get(master_id) in dead_masters or promotion_offset > 0
 
 
 def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
@@ -199,7 +199,11 @@ def check_replicas(
     yield from _check_promoted_masters(poll)
     guessed, alone = _masters_with_guessed_successor(poll), list[str]()
     for master in poll.masters:
-        if poll.is_dead(master.id) or master.id in poll.outages or not poll.slots.of(master.id):
+        if (
+            poll.is_dead(master.id)
+            or master.id in poll.outages
+            or not poll.slots.owned_by(master.id)
+        ):
             continue
         replicas = poll.replicas(master.id)
         dead_masters = [old for old, new in poll.successors.items() if new == master.id]
@@ -208,7 +212,7 @@ def check_replicas(
             r.id: poll.outages[r.id] for r in replicas if r.id in poll.outages and r.id not in dead
         }
         up = [r for r in replicas if r.id not in dead and r.id not in failing]
-        stalled, uncertain = _stalled_replicas(poll, master.id, up)
+        stalled, uncertain = _stalled_replica_ids(poll, master.id, up)
         left = 1 + len(replicas) - len(dead) - len(failing) - len(stalled)
         had = 1 + len(replicas) + len(dead_masters)
         is_explained = master.id in resyncing_masters and not (dead or dead_masters)
@@ -217,8 +221,8 @@ def check_replicas(
         if not (guessed.isdisjoint(dead_masters) or stalled or dead or failing):
             alone.append(master.id)
             continue
-        subject = slots_and_verb(poll.slots.of(master.id), "has", "have")
-        name = poll.name(master.id)
+        subject = slots_phrase(poll.slots.owned_by(master.id), "has", "have")
+        name = poll.name_of(master.id)
         impact = f"{subject} one copy left" if left == 1 else f"{subject} {left} of {had} copies"
         causes: list[str] = []
         subcodes: list[str] = []
@@ -239,7 +243,7 @@ def check_replicas(
             causes += describe_down_nodes(poll, dead)
             subcodes.append("replica-dead")
         for id_, outage in failing.items():
-            causes.append(f"{poll.name(id_)} {OUTAGE_TEXT[outage][0]}")
+            causes.append(f"{poll.name_of(id_)} {OUTAGE_TEXT[outage][0]}")
             subcodes.append(f"replica-{outage}")
         if left == 1 and not stalled and not dead_masters:
             causes.append(f"{name} has no other replica")
@@ -249,5 +253,5 @@ def check_replicas(
             "copies-missing", impact, ", ".join(causes), nodes,
             short_cause=short or causes[0], subcode=subcodes[0],
         )  # fmt: skip
-        yield CandidateFinding(with_steps(finding, steps), LASTS_US if uncertain else 0)
+        yield CandidateFinding(with_advice(finding, steps), LASTS_US if uncertain else 0)
     yield from _check_unreplicated_successors(poll, alone, guessed)

@@ -14,8 +14,8 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.replies import InfoFields, number
-from tui.engines.redis.slots import PollResult, slots_and_verb
+from tui.engines.redis.replies import InfoFields, int_or_zero
+from tui.engines.redis.slots import PollResult, slots_phrase
 from tui.view.format import with_verb
 
 ATTEMPTS_MIN: Final = 3
@@ -60,10 +60,13 @@ class ResyncLoopTracker:
             if poll.at - episode.down_at < STABLE_US
         }
         for id_, replica in poll.answers.items():
-            master = poll.answers.get(replica.own.master)
-            if master is None or not master.own.slots:
+            master = poll.answers.get(replica.own_entry.master)
+            if master is None or not master.own_entry.slots:
                 continue
-            run_id, syncs = master.info.get("run_id", ""), number(master.info.get("sync_full", ""))
+            run_id, syncs = (
+                master.info.get("run_id", ""),
+                int_or_zero(master.info.get("sync_full", "")),
+            )
             is_down = replica.info.get("master_link_status", "up") != "up"
             episode = self._episodes.get(id_)
             if episode is None or episode.master_run_id != run_id:
@@ -76,7 +79,7 @@ class ResyncLoopTracker:
                 attempts, observed = syncs - siblings, syncs - episode.first_count - siblings
                 if attempts >= ATTEMPTS_MIN and not episode.is_loop:
                     # The first rise can be the start of the replica's only attempt.
-                    episode.is_loop = observed > 1 or _is_retrying(
+                    episode.is_loop = observed > 1 or _is_retrying_full_sync(
                         master.info, replica.info, attempts
                     )
             if episode.is_loop:
@@ -88,13 +91,13 @@ class ResyncLoopTracker:
         The findings are based on the last call to `update`.
         """
         for master, ids in self.looping.items():
-            name, replicas = poll.name(master), poll.names_of(ids)
+            name, replicas = poll.name_of(master), poll.names_of(ids)
             working = [
                 r for r in poll.replicas(master)
                 if r.id not in ids and r.id not in poll.outages and not poll.is_dead(r.id)
             ]  # fmt: skip
             copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
-            subject = slots_and_verb(poll.slots.of(master), "has", "have")
+            subject = slots_phrase(poll.slots.owned_by(master), "has", "have")
             short = f"{with_verb(replicas, 'keeps', 'keep')} restarting a full sync"
             finding = Finding(
                 "copies-missing", f"{subject} {copies if working else 'one copy left'}",
@@ -104,7 +107,7 @@ class ResyncLoopTracker:
             yield CandidateFinding(finding)
 
 
-def _is_retrying(master: InfoFields, replica: InfoFields, attempts: int) -> bool:
+def _is_retrying_full_sync(master: InfoFields, replica: InfoFields, attempts: int) -> bool:
     """Return whether the `INFO` fields from a single poll show that a replica is retrying a full
     sync.
 
@@ -114,13 +117,13 @@ def _is_retrying(master: InfoFields, replica: InfoFields, attempts: int) -> bool
     is_syncing = replica.get("master_sync_in_progress") == "1" or any(
         name.startswith("slave") and "state=wait_bgsave" in value for name, value in master.items()
     )
-    if not is_syncing or number(replica.get("uptime_in_seconds", "")) <= SYNC_MIN_S:
+    if not is_syncing or int_or_zero(replica.get("uptime_in_seconds", "")) <= SYNC_MIN_S:
         return False
-    if number(master.get("uptime_in_seconds", "")) < attempts * FREQUENT_S:
+    if int_or_zero(master.get("uptime_in_seconds", "")) < attempts * FREQUENT_S:
         return True
     down_s = replica.get("master_link_down_since_seconds", "")
     down_s = down_s if down_s.isdigit() else replica.get("uptime_in_seconds", "")
     saves_s = (
-        number(master.get(f"rdb_{which}_bgsave_time_sec", "")) for which in ("current", "last")
+        int_or_zero(master.get(f"rdb_{which}_bgsave_time_sec", "")) for which in ("current", "last")
     )
-    return number(down_s) > ATTEMPTS_MIN * max(SYNC_MIN_S, *saves_s)
+    return int_or_zero(down_s) > ATTEMPTS_MIN * max(SYNC_MIN_S, *saves_s)

@@ -168,10 +168,12 @@ async def test_name_is_removed_after_a_failed_connection(application, cause):
 def test_only_the_inspectors_own_name_can_be_removed():
     reference = ErlangRef(MYSELF.node, 4, (1, 0, 0))
     assert calls.encode_call(
-        calls.remove_from_ring(Atom("libring_x"), MYSELF.node), MYSELF, reference
+        calls.remove_from_ring_call(Atom("libring_x"), MYSELF.node), MYSELF, reference
     )
     with pytest.raises(calls.ForbiddenError):
-        calls.encode_call(calls.remove_from_ring(Atom("libring_x"), LEFTOVER), MYSELF, reference)
+        calls.encode_call(
+            calls.remove_from_ring_call(Atom("libring_x"), LEFTOVER), MYSELF, reference
+        )
 
 
 @pytest.mark.parametrize(
@@ -195,7 +197,7 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
     try:
         async with asyncio.timeout(45):
             while not view.observed.rings:
-                view = fold(view, await source.look())
+                view = fold(view, await source.poll_once())
                 await asyncio.sleep(0.02)
             await (
                 application.restart_slowly(node)
@@ -203,7 +205,7 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
                 else node.evaluate(new_ring("late"))
             )
             while cause not in [finding.subcode for finding in view.troubles]:
-                view = fold(view, await source.look())
+                view = fold(view, await source.poll_once())
                 await asyncio.sleep(0.02)
     finally:
         await source.close()
@@ -273,7 +275,7 @@ async def test_reading_through_a_peer_never_connects_two_nodes(application):
     a, b = await asyncio.gather(application.node(A), application.node(B))
     client = await application.client(A)
     try:
-        assert await client.read_boot_of(B) is None
+        assert await client.read_boot_progress(B) is None
         assert await b.evaluate("nodes(connected)") == "[]"
         assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
         (relayed,) = await client.call([calls.relayed_boot_progress_call(B)])

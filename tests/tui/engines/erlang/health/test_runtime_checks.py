@@ -16,7 +16,7 @@ from tests.tui.engines.erlang.scenarios import ALL, ONLY_D, A, B, C, changed, di
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid
 from tui.engines.erlang.health.checker import ErlangHealthChecker
-from tui.engines.erlang.health.links import connect_step, partition_healing_advice
+from tui.engines.erlang.health.links import connect_advice, partition_healing_advice
 from tui.engines.erlang.readers.global_locks import LockTracker
 from tui.engines.erlang.readers.limits import parse_usage
 from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes
@@ -54,7 +54,7 @@ def test_lock_that_is_taken_again_starts_a_new_hold():
     tracker = LockTracker(iter((0.0, 3.0, 6.0)).__next__)
     holder = Pid(Atom(B), 9, 0, 7)
     rows = ([(Atom("global"), [(holder, ErlangRef(Atom(A), 7, (n,)))])] for n in (1, 1, 2))
-    holds = [tracker.update(row, Atom("$end_of_table"))[0].held_s for row in rows]
+    holds = [tracker.update_held_locks(row, Atom("$end_of_table"))[0].held_s for row in rows]
     assert holds == [0.0, 3.0, 0.0]
 
 
@@ -99,7 +99,7 @@ def test_nodes_that_can_never_connect_get_a_cause_instead_of_a_call(settings, su
 
 def test_suggested_connection_starts_at_the_node_that_can_open_it():
     answers = unconnected({"a@h": LONG, "b@h": SHORT})
-    assert connect_step(answers, ["a@h"], ["b@h"]) == "net_kernel:connect_node('a@h') on b@h"
+    assert connect_advice(answers, ["a@h"], ["b@h"]) == "net_kernel:connect_node('a@h') on b@h"
 
 
 async def test_checks_without_data_are_reported_as_skipped():
@@ -174,10 +174,10 @@ def suggested_calls(shell):
     return {
         shell.format_start_applications(["sasl"]): "{ok,[sasl]}",
         shell.format_start_applications(["mnesia", "sasl"]): "[{ok,[mnesia]},{ok,[]}]",
-        shell.call("mnesia", "start"): "ok",
-        shell.call("mnesia", "dump_tables", shell.format_atom_list([])): "{atomic,ok}",
-        shell.connect_node("a-1@::1"): "ignored",
-        shell.call("erlang", "tuple_size", shell.format_stack_trace_call("<0.0.0>")): "2",
+        shell.format_call("mnesia", "start"): "ok",
+        shell.format_call("mnesia", "dump_tables", shell.format_atom_list([])): "{atomic,ok}",
+        shell.format_connect_call("a-1@::1"): "ignored",
+        shell.format_call("erlang", "tuple_size", shell.format_stack_trace_call("<0.0.0>")): "2",
         shell.format_atom_list(
             ["end", "My-app", "it's", '#{"}']
         ): "['end','My-app','it\\'s','#{\"}']",
@@ -191,7 +191,7 @@ def test_suggested_calls_run_in_their_shell(shell, tmp_path):
     if not shutil.which(program):
         pytest.skip(f"{program} is not installed")
     calls = suggested_calls(shell)
-    prints = [shell.call("io", "format", '"=> ~0p~n"', f"[{call}]") for call in calls]
+    prints = [shell.format_call("io", "format", '"=> ~0p~n"', f"[{call}]") for call in calls]
     if shell is Shell.ERLANG:
         arguments = ("-noshell", "-eval", f"{', '.join(prints)}, halt().")
     else:

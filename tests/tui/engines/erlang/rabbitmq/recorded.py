@@ -15,11 +15,11 @@ from tests.tui.engines.erlang.scenarios import diagnose
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
-from tui.engines.erlang.rabbitmq.evidence import broker_evidence
-from tui.engines.erlang.rabbitmq.reader import read_broker
-from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes, items, node_names
+from tui.engines.erlang.rabbitmq.evidence import build_health_evidence
+from tui.engines.erlang.rabbitmq.reader import read_broker_and_errors
+from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes, as_list, node_names
 from tui.engines.erlang.rpc import calls
-from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, NoAnswer, RemoteCall
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallResult, NoAnswer, RemoteCall
 
 FOLDER: Final = Path(__file__).with_name("recordings")
 _NODE_CALLS: Final = [calls.NODES, calls.MNESIA_NODES]
@@ -40,7 +40,7 @@ def _key(call: RemoteCall) -> str:
 async def record_node(node: ErlangNode) -> Responses:
     responses: Responses = {}
 
-    async def ask(requests: list[RemoteCall]) -> list[CallAnswer]:
+    async def ask(requests: list[RemoteCall]) -> list[CallResult]:
         results = await node.call(requests)
         for request, result in zip(requests, results, strict=True):
             if not isinstance(result, NoAnswer):
@@ -48,7 +48,7 @@ async def record_node(node: ErlangNode) -> Responses:
         return results
 
     await ask(_NODE_CALLS)
-    await read_broker(node.name, ask)
+    await read_broker_and_errors(node.name, ask)
     return responses
 
 
@@ -63,14 +63,14 @@ def load(state: str) -> dict[str, Responses]:
 async def replay_node(name: str, responses: Responses):
     """Return the node's input for the health checks, and the checks that were skipped."""
 
-    async def ask(requests: list[RemoteCall]) -> list[CallAnswer]:
+    async def ask(requests: list[RemoteCall]) -> list[CallResult]:
         assert all(map(calls.is_call_allowed, requests))
         encoded = (responses.get(_key(request)) for request in requests)
         return [decode_term(bytes.fromhex(raw), 0)[0] if raw else NO_ANSWER for raw in encoded]
 
     connected, running = await ask(_NODE_CALLS)
-    broker, skipped = await read_broker(NodeId(name), ask)
-    databases = node_names(items(running)[0] if items(running) else [])
+    broker, skipped = await read_broker_and_errors(NodeId(name), ask)
+    databases = node_names(as_list(running)[0] if as_list(running) else [])
     state = BeamNodeState(node_names(connected), mnesia_nodes=databases)
     return state._replace(broker=broker, named=True), skipped
 
@@ -93,4 +93,4 @@ def findings_for(answers, unreachable=None):
 
 
 def evidence_for(answers):
-    return broker_evidence(BrokerCluster(answers, _unreachable(answers)))
+    return build_health_evidence(BrokerCluster(answers, _unreachable(answers)))

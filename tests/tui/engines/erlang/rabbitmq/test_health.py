@@ -16,7 +16,7 @@ from tests.tui.engines.erlang.scenarios import SLOW_SERVER
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import Distribution
-from tui.status.text.finding_text import describe
+from tui.status.text.finding_text import describe_finding
 
 NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
 EXPECTED = {
@@ -53,7 +53,7 @@ async def test_recorded_state_has_only_rabbitmq_findings(state):
 @pytest.mark.wording
 async def test_wording():
     findings = [(state, f) for state in EXPECTED for f in findings_for(await replay(state))]
-    text = "\n".join(f"{state}: {describe(finding)}" for state, finding in findings)
+    text = "\n".join(f"{state}: {describe_finding(finding)}" for state, finding in findings)
     assert "mnesia" not in text.lower()
     assert f"{text}\n" == Path(__file__).with_name("findings.txt").read_text()
 

@@ -22,7 +22,7 @@ from tests.tui.engines.erlang.rabbitmq.brokers import (
 )
 from tests.tui.engines.erlang.rabbitmq.recorded import record_node, save
 from tui.engines.erlang.client import CallOptions, ErlangNode
-from tui.engines.erlang.rabbitmq.reader import read_broker
+from tui.engines.erlang.rabbitmq.reader import read_broker_and_errors
 
 pytestmark = [
     pytest.mark.real,
@@ -102,7 +102,7 @@ async def assert_polling_causes_no_traffic(brokers):
     while len(excess) < 5 and all(packets >= reads / 2 for packets in excess):
         first, began = int(await brokers.evaluate(MQ2, PACKETS)), monotonic()
         for _ in range(reads):
-            assert (await read_broker(MQ2, node.call))[0].phase == "running"
+            assert (await read_broker_and_errors(MQ2, node.call))[0].phase == "running"
         second, seconds = int(await brokers.evaluate(MQ2, PACKETS)), monotonic() - began
         await asyncio.sleep(seconds)
         idle = int(await brokers.evaluate(MQ2, PACKETS)) - second

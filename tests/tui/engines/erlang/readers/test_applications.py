@@ -8,7 +8,7 @@ import pytest
 
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
 from tui.engines.erlang.readers.applications import PROCESSES_MAX, SupervisionTreeReader
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
+from tui.engines.erlang.rpc.calls import CallResult, RemoteCall, count_children_call
 from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
     DESCRIBED_SUPERVISED,
@@ -51,13 +51,13 @@ class Node:
         }
         self.names = {TOP: "Elixir.Quiz.Supervisor", ROUTER: "Elixir.Quiz.Router"}
         self.heaps = {WIDE: 13_000_000}
-        self.active: CallAnswer | None = [(Atom("active"), CHILDREN)]
+        self.active: CallResult | None = [(Atom("active"), CHILDREN)]
         self.sent = 0
 
     def reader(self) -> SupervisionTreeReader:
         return SupervisionTreeReader(HERE, self.run, self.serve)
 
-    async def serve(self, question: RemoteCall) -> CallAnswer | None:
+    async def serve(self, question: RemoteCall) -> CallResult | None:
         assert question == count_children_call(pid(WIDE))
         return self.active
 

@@ -17,9 +17,9 @@ from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import MYSELF, until, watched
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Map, Pid, Term
-from tui.engines.erlang.elixir.horde import find_instances
-from tui.engines.erlang.elixir.remote import Remote
-from tui.engines.erlang.node_details import ErlangAnswers, detail_rows
+from tui.engines.erlang.elixir.horde import find_hordes
+from tui.engines.erlang.elixir.remote import RpcClient
+from tui.engines.erlang.node_details import NodeResponses, detail_rows
 from tui.engines.erlang.readers.libraries import (
     UNKNOWN,
     ClusterNames,
@@ -34,7 +34,7 @@ from tui.engines.erlang.readers.libraries import (
 from tui.engines.erlang.replies import format_term
 from tui.engines.erlang.rpc.calls import (
     NO_ANSWER,
-    CallAnswer,
+    CallResult,
     ForbiddenError,
     RemoteCall,
     encode_call,
@@ -99,14 +99,14 @@ class Node:
     """A node that returns the recorded responses, unless a test overrides them."""
 
     def __init__(self) -> None:
-        self.other: dict[tuple[str, str], CallAnswer] = {}
+        self.other: dict[tuple[str, str], CallResult] = {}
         self.silent: set[tuple[str, str]] = set()
         self.now = 0.0
         self.asked: list[RemoteCall] = []
         self.reader = LibraryReader(A, self.ask, lambda: self.now, format_term)
-        self.remote = Remote(lambda requests, _timeout: self.ask(requests))
+        self.remote = RpcClient(lambda requests, _timeout: self.ask(requests))
 
-    async def ask(self, questions: Sequence[RemoteCall]) -> list[CallAnswer]:
+    async def ask(self, questions: Sequence[RemoteCall]) -> list[CallResult]:
         """Respond to a remote call."""
         self.asked += questions
         assert all(is_call_allowed(question) for question in questions)
@@ -114,7 +114,7 @@ class Node:
             raise ErlangError(f"{A} does not answer")
         return [self._answer(each) for each in questions]
 
-    def _answer(self, question: RemoteCall) -> CallAnswer:
+    def _answer(self, question: RemoteCall) -> CallResult:
         key = (question.module, question.function)
         if key in self.other:
             return self.other[key]
@@ -151,7 +151,7 @@ async def test_every_running_library_is_read() -> None:
 
 async def test_server_that_only_resembles_horde_is_not_called() -> None:
     node = Node()
-    hordes = await find_instances(node.remote, NodeId(A), {*REGISTERED})
+    hordes = await find_hordes(node.remote, NodeId(A), {*REGISTERED})
     assert {horde.name for horde in hordes} == {"Elixir.My.Names", "Elixir.My.Rooms"}
     asked_of = [each for each in node.asked if "Elixir.Shop.Cart" in each.arguments]
     assert {each.function for each in asked_of} == {"whereis"}
@@ -166,7 +166,7 @@ async def test_library_that_is_not_running_is_not_queried() -> None:
 async def test_remote_process_is_not_queried() -> None:
     node = Node()
     node.other["erlang", "whereis"] = Pid(Atom(C), 9, 0, 7)
-    assert await find_instances(node.remote, NodeId(A), {*REGISTERED}) == []
+    assert await find_hordes(node.remote, NodeId(A), {*REGISTERED}) == []
     assert (await node.read("libcluster")).topologies == ()
     assert node.of("proc_lib", "translate_initial_call") == []
 
@@ -197,7 +197,7 @@ async def test_unresponsive_server_is_retried_with_exponential_backoff() -> None
 
 
 async def test_unexpected_responses_are_marked_as_not_understood() -> None:
-    odd: list[CallAnswer] = [NO_ANSWER, Atom("undefined"), b"x", [7], [(1, 2, 3)], Map(()), (1,)]
+    odd: list[CallResult] = [NO_ANSWER, Atom("undefined"), b"x", [7], [(1, 2, 3)], Map(()), (1,)]
     for answer in odd:
         node = Node()
         node.other["ets", "info"] = answer
@@ -268,7 +268,7 @@ async def test_libraries_are_read_over_a_connection() -> None:
 
 @pytest.mark.wording
 def test_running_library_that_was_not_read_is_reported() -> None:
-    responses = ErlangAnswers(
+    responses = NodeResponses(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
         libraries=LibraryState(swarm=ClusterNames(0, 0)),
     )

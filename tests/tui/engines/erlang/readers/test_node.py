@@ -3,7 +3,7 @@
 import asyncio
 
 from cluster.values.members import NodeId
-from tui.engines.erlang.node_details import ErlangAnswers
+from tui.engines.erlang.node_details import NodeResponses
 from tui.engines.erlang.readers.applications import SupervisionTreeReader
 from tui.engines.erlang.readers.node import TREES_WAIT_S, NodeReader
 from tui.engines.erlang.rpc.calls import NO_ANSWER
@@ -20,7 +20,7 @@ async def test_slow_supervision_trees_are_awaited_only_briefly(monkeypatch):
         await asyncio.Event().wait()
 
     monkeypatch.setattr(SupervisionTreeReader, "read", read_forever)
-    reader = NodeReader(NodeId("a@h"), ErlangAnswers(), call, lambda: now)
+    reader = NodeReader(NodeId("a@h"), NodeResponses(), call, lambda: now)
     reader.start_process_scan()
     await is_reading_trees.wait()
     assert reader.is_first_scan_running

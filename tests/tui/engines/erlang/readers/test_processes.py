@@ -121,7 +121,7 @@ UNTOLD: Term = (Atom("proc_lib"), Atom("init_p"), 5)
 
 
 async def test_process_row_has_name_functions_and_reduction_rate() -> None:
-    rows = await ProcessReader(Node(200).run).read(200)
+    rows = await ProcessReader(Node(200).run).read_busiest(200)
     first = max(rows, key=lambda row: row.queue)
     assert (first.process, first.name, first.queue, first.queue_not_shrinking) == (
         "<0.200.0>", "Quiz.Router", 200, True,
@@ -178,12 +178,12 @@ def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessR
 async def test_process_that_consumes_no_messages_is_hung(
     begun: Term, lengths: list[int], *, takes_none: bool
 ) -> None:
-    (row,) = await mailbox(*lengths, begun=begun).read(1)
+    (row,) = await mailbox(*lengths, begun=begun).read_busiest(1)
     assert row.consumed_nothing == takes_none
 
 
 async def test_slow_server_reports_its_consumption_rate() -> None:
-    (row,) = await mailbox(*range(30_000, 29_970, -1)).read(1)
+    (row,) = await mailbox(*range(30_000, 29_970, -1)).read_busiest(1)
     assert row.consumed_per_s == pytest.approx(100, rel=0.1), "one in 10 ms"
     assert not row.queue_grew
 
@@ -202,7 +202,7 @@ def test_consumption_is_estimated_despite_concurrent_arrivals() -> None:
 
 async def test_waiting_server_reports_the_server_that_it_called() -> None:
     reader = mailbox(*[200] * 100, now=(Atom("gen"), Atom("do_call"), 4))
-    (row,) = await reader.read(1)
+    (row,) = await reader.read_busiest(1)
     assert reader.waits == {row.process: {"n2@h Quiz.Router"}}
 
 
@@ -211,9 +211,9 @@ async def test_very_many_processes_are_scanned_one_slice_per_poll() -> None:
     node = Node(count)
     reader = ProcessReader(node.run)
     for _ in range(3):
-        rows = await reader.read(count)
+        rows = await reader.read_busiest(count)
     assert node.asked == [1, 1 + SLICE, 1 + 2 * SLICE]
     assert max(row.queue for row in rows) == count
     assert min(row.queue for row in rows) > SLICE, "the longest of all parts stay"
-    await reader.read(count)
+    await reader.read_busiest(count)
     assert node.asked[-1] == 1

@@ -8,7 +8,7 @@ from tui.engines.erlang.readers.stopped_applications import (
     ApplicationStatusReader,
     NodeApplications,
 )
-from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, RemoteCall, is_call_allowed
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallResult, RemoteCall, is_call_allowed
 
 NAME = "b@h"
 PROCESS = Pid(Atom(NAME), 80, 0, 7)
@@ -29,11 +29,11 @@ class Node:
         self.files: list[str] = []
         self.asked: list[str] = []
 
-    async def ask(self, questions: list[RemoteCall]) -> list[CallAnswer]:
+    async def ask(self, questions: list[RemoteCall]) -> list[CallResult]:
         assert all(map(is_call_allowed, questions))
         return [self._answer(each) for each in questions]
 
-    def _answer(self, question: RemoteCall) -> CallAnswer:
+    def _answer(self, question: RemoteCall) -> CallResult:
         given = question.arguments
         match question.function:
             case "info":

@@ -11,7 +11,7 @@ import pytest
 
 from tests.tui.engines.redis.recorded import Recorded, read_case
 from tests.tui.engines.redis.scenarios import outages
-from tui.cli.text.status_report import prediction
+from tui.cli.text.status_report import predict_outage
 from tui.engines.poll import Poll
 from tui.engines.redis.pause_probe import KEY_PREFIX
 
@@ -222,6 +222,6 @@ async def test_prediction_names_the_settings(monkeypatch: pytest.MonkeyPatch) ->
     cluster = Recorded(monkeypatch, "filled")
     WEAKNESSES["nofailover"][0](cluster)
     await cluster.look()
-    cause, effect = prediction(cluster.view, cluster.at, ["r7801"]).failures[0].notes
+    cause, effect = predict_outage(cluster.view, cluster.at, ["r7801"]).failures[0].notes
     assert "cluster-replica-no-failover" in cause
     assert "cluster-require-full-coverage" in effect

@@ -27,7 +27,7 @@ from tui.engines.erlang.elixir.health.routing import (
     find_tracker_problems,
 )
 from tui.engines.erlang.elixir.presence import StaleCopyTracker
-from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.elixir.state import AppStates, connected_pairs
 from tui.engines.erlang.health.checker import FindingsAndUnsettled
 from tui.engines.findings import CandidateFinding, FindingTracker
 
@@ -48,30 +48,32 @@ class ApplicationHealthChecker:
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
     @property
-    def pending(self) -> tuple[Finding, ...]:
+    def pending_findings(self) -> tuple[Finding, ...]:
         """The problems of the latest check that were too recent to report."""
         return self._tracker.pending
 
-    def check(self, states: States, reported: Set[NodeId], at: int) -> FindingsAndUnsettled:
+    def check(
+        self, states: AppStates, reported_nodes: Set[NodeId], now: int
+    ) -> FindingsAndUnsettled:
         """Return the confirmed findings, and whether another problem is still too recent to report.
 
-        `reported` contains the nodes that the general cluster checks already report when they are
+        `reported_nodes` contains the nodes that the general cluster checks already report when they are
         absent.
         """
         steady = {node: state for node, state in states.items() if not state.is_changing}
         duplicates = find_duplicate_names(steady)
         # Each name is timed separately, because processes that move are duplicated one at a time.
-        self._duplicated_since = {key: self._duplicated_since.get(key, at) for key in duplicates}
+        self._duplicated_since = {key: self._duplicated_since.get(key, now) for key in duplicates}
         lasting = {
             key: nodes
             for key, nodes in duplicates.items()
-            if at - self._duplicated_since[key] >= CONVERGES_US
+            if now - self._duplicated_since[key] >= CONVERGES_US
         }
         presences = {node: state.presences for node, state in steady.items() if not state.is_new}
-        stale = self._copies.update(presences, connected_pairs(steady, presences))
+        stale = self._copies.find_stale_copies(presences, connected_pairs(steady, presences))
         groups = (
             (find_hung_processes(steady), 0),
-            (find_horde_problems(steady, states.keys(), reported), CONVERGES_US),
+            (find_horde_problems(steady, states.keys(), reported_nodes), CONVERGES_US),
             (describe_duplicates(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),
             (find_tracker_problems(steady), CONVERGES_US),
@@ -84,7 +86,7 @@ class ApplicationHealthChecker:
                 for problems, lasts_us in groups
                 for subject, finding in problems
             ),
-            at,
+            now,
         )
         # The start of a problem that was timed before it became a candidate isn't known here.
         timed = (

@@ -8,20 +8,20 @@ from collections.abc import Iterator, Mapping, Set
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.horde import ALIVE, SHUTTING_DOWN, HordeState
-from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
+from tui.engines.erlang.elixir.state import AppStates, SubjectAndFinding, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_literal
 from tui.view.format import joined
 
-Instances = Mapping[NodeId, HordeState]
+HordeByNode = Mapping[NodeId, HordeState]
 """The state of one registry or supervisor on each node that runs it."""
 
 
 def find_horde_problems(
-    states: States, responding: Set[NodeId], reported: Set[NodeId]
+    states: AppStates, responding: Set[NodeId], already_reported: Set[NodeId]
 ) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each problem with a Horde registry or supervisor.
 
-    `states` contains the nodes that are neither starting nor stopping. `reported` contains the
+    `states` contains the nodes that are neither starting nor stopping. `already_reported` contains the
     nodes that the general cluster checks already report when they are absent.
     """
     for name in sorted({name for state in states.values() for name in state.hordes}):
@@ -29,25 +29,25 @@ def find_horde_problems(
             node: horde
             for node, state in sorted(states.items())
             if (horde := state.hordes.get(name)) and horde.members is not None
-            if node not in horde.nodes(SHUTTING_DOWN)
+            if node not in horde.member_nodes(SHUTTING_DOWN)
         }
         findings = (
             _check_quorum(instances),
             _check_member_agreement(states, instances),
             _check_horde_running(states, instances),
-            _check_absent_members(states, instances, responding | reported),
+            _check_absent_members(states, instances, responding | already_reported),
         )
         yield from ((name, finding) for finding in findings if finding)
 
 
-def _check_quorum(instances: Instances) -> Finding | None:
+def _check_quorum(instances: HordeByNode) -> Finding | None:
     nodes = [node for node, horde in instances.items() if horde.needs_quorum]
     nodes = [node for node in nodes if not instances[node].has_quorum()]
     if not nodes:
         return None
     horde = instances[nodes[0]]
-    missing = sorted(horde.nodes() - horde.nodes(ALIVE))
-    count = f"{len(horde.nodes(ALIVE))} of {len(horde.nodes())} members are alive"
+    missing = sorted(horde.member_nodes() - horde.member_nodes(ALIVE))
+    count = f"{len(horde.member_nodes(ALIVE))} of {len(horde.member_nodes())} members are alive"
     return Finding(
         "queries-refused",
         f"{horde.label} has no quorum on {joined(nodes)} and cannot start processes",
@@ -60,23 +60,29 @@ def _check_quorum(instances: Instances) -> Finding | None:
     )
 
 
-def _check_member_agreement(states: States, instances: Instances) -> Finding | None:
+def _check_member_agreement(states: AppStates, instances: HordeByNode) -> Finding | None:
     """Report connected nodes that don't list each other as live Horde members, or whose member
     lists differ.
     """
     pairs = list(connected_pairs(states, instances))
-    excluded = [(node, peer) for node, peer in pairs if peer not in instances[node].nodes(ALIVE)]
-    differing = [pair for pair in pairs if instances[pair[0]].nodes() - instances[pair[1]].nodes()]
+    excluded = [
+        (node, peer) for node, peer in pairs if peer not in instances[node].member_nodes(ALIVE)
+    ]
+    differing = [
+        pair
+        for pair in pairs
+        if instances[pair[0]].member_nodes() - instances[pair[1]].member_nodes()
+    ]
     if excluded:
         node = Counter(node for node, _ in excluded).most_common(1)[0][0]
         missing = [peer for observer, peer in excluded if observer == node]
     elif differing:
         peer, node = differing[0]
-        missing = sorted(instances[peer].nodes() - instances[node].nodes())
+        missing = sorted(instances[peer].member_nodes() - instances[node].member_nodes())
     else:
         return None
     horde = instances[node]
-    is_listed = horde.nodes().issuperset(missing)
+    is_listed = horde.member_nodes().issuperset(missing)
     name = format_literal(horde.name)
     members = f"Enum.map([node() | Node.list()], &{{{name}, &1}})"
     step = f"run Horde.Cluster.set_members({name}, {members}) on {node}"
@@ -97,7 +103,7 @@ def _check_member_agreement(states: States, instances: Instances) -> Finding | N
     )
 
 
-def _check_horde_running(states: States, instances: Instances) -> Finding | None:
+def _check_horde_running(states: AppStates, instances: HordeByNode) -> Finding | None:
     """Report members on which the Horde process isn't running, although they run the same
     applications as their peers.
     """
@@ -125,12 +131,14 @@ def _check_horde_running(states: States, instances: Instances) -> Finding | None
 
 
 def _check_absent_members(
-    states: States, instances: Instances, known: Set[NodeId]
+    states: AppStates, instances: HordeByNode, ignored_nodes: Set[NodeId]
 ) -> Finding | None:
     """Report nodes that are in a static Horde member list but aren't connected to any node."""
     connected = {peer for state in states.values() for peer in state.connected}
     fixed = [horde for horde in instances.values() if not horde.follows_nodes]
-    absent = sorted({node for horde in fixed for node in horde.nodes()} - connected - known)
+    absent = sorted(
+        {node for horde in fixed for node in horde.member_nodes()} - connected - ignored_nodes
+    )
     if not absent:
         return None
     verb, pronoun = ("is a member", "it") if len(absent) == 1 else ("are members", "them")

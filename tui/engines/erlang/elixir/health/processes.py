@@ -11,20 +11,20 @@ from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir.blocked import BlockedProcess
 from tui.engines.erlang.elixir.names import GLOBAL
-from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
+from tui.engines.erlang.elixir.state import AppStates, SubjectAndFinding, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_pid
-from tui.engines.erlang.readers.processes import CALL_S, Target, plain_name
+from tui.engines.erlang.readers.processes import CALL_S, ProcessRef, display_name
 from tui.view.format import counted, joined, with_verb
 
 HUNG_FINDINGS_MAX: Final = 3
 _RESYNC_GLOBAL: Final = (
     "if a node was paused, restart it, because OTP can fail to merge its names when it reconnects"
 )
-Duplicates = Mapping[tuple[str, str], tuple[NodeId, ...]]
+NodesByName = Mapping[tuple[str, str], tuple[NodeId, ...]]
 """The nodes that run each duplicated name, by registry and name."""
 
 
-def find_duplicate_names(states: States) -> Duplicates:
+def find_duplicate_names(states: AppStates) -> NodesByName:
     """Return the process names that should be unique in the cluster but have a running process on
     more than one node.
     """
@@ -37,7 +37,7 @@ def find_duplicate_names(states: States) -> Duplicates:
     return {key: tuple(nodes) for key, nodes in nodes_by_name.items() if len(nodes) > 1}
 
 
-def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[SubjectAndFinding]:
+def describe_duplicates(states: AppStates, duplicates: NodesByName) -> Iterator[SubjectAndFinding]:
     """Yield a `(registry name, finding)` pair for each registry that has duplicate process names."""
     for registry in sorted({registry for registry, _ in duplicates}):
         names = {name: nodes for (scope, name), nodes in duplicates.items() if scope == registry}
@@ -46,7 +46,7 @@ def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[Subj
         short = f"{registry} has {counted(len(names), 'duplicate name')}"
         hosts = sorted({node for nodes in names.values() for node in nodes})
         is_split = not any(connected_pairs(states, names[first]))
-        if cut_off := _outside_largest_side(states, hosts):
+        if cut_off := _nodes_in_minority(states, hosts):
             short = f"{counted(len(names), 'duplicate name')}; {with_verb(cut_off, 'is', 'are')} cut off"
         if len(names) > 1:
             impact = f"{len(names):,} unique names of {registry} run more than once"
@@ -66,13 +66,13 @@ def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[Subj
         yield registry, finding
 
 
-def _outside_largest_side(states: States, nodes: list[NodeId]) -> list[NodeId]:
+def _nodes_in_minority(states: AppStates, nodes: list[NodeId]) -> list[NodeId]:
     """Return those of `nodes` that the best connected of them has no connection to."""
     hub = max(nodes, key=lambda node: len(states[node].connected))
     return [node for node in nodes if node != hub and node not in states[hub].connected]
 
 
-def find_hung_processes(states: States) -> Iterator[SubjectAndFinding]:
+def find_hung_processes(states: AppStates) -> Iterator[SubjectAndFinding]:
     """Yield findings for the server processes that have been blocked for longer than the call
     timeout.
 
@@ -80,9 +80,9 @@ def find_hung_processes(states: States) -> Iterator[SubjectAndFinding]:
     is the cause.
     """
     blocked = {server.process: server for state in states.values() for server in state.blocked}
-    hung = {p: s for p, s in blocked.items() if s.blocked_s >= CALL_S and not s.may_be_deliberate}
+    hung = {p: s for p, s in blocked.items() if s.blocked_s >= CALL_S and not s.may_block_by_design}
     callees = {
-        (plain_name(Atom(name)), str(pid.node)): pid
+        (display_name(Atom(name)), str(pid.node)): pid
         for state in states.values()
         for name, pid in state.callees.items()
     }
@@ -101,18 +101,18 @@ def find_hung_processes(states: States) -> Iterator[SubjectAndFinding]:
 
 
 def _build_wait_for_graph(
-    blocked: Mapping[Pid, BlockedProcess], callees: Mapping[tuple[str, str], Pid]
+    blocked: Mapping[Pid, BlockedProcess], pids_by_name: Mapping[tuple[str, str], Pid]
 ) -> dict[Pid, Pid]:
     """Return a mapping from each waiting process to the process that it is known to be waiting for.
 
-    `callees` maps a `(registered name, node)` pair to the process that has this name.
+    `pids_by_name` maps a `(registered name, node)` pair to the process that has this name.
     """
     by_name = {(server.name, str(pid.node)): pid for pid, server in blocked.items() if server.name}
-    by_name |= callees
+    by_name |= pids_by_name
 
-    def resolve_target_pid(target: Target) -> Pid | None:
+    def resolve_target_pid(target: ProcessRef) -> Pid | None:
         return (
-            target if isinstance(target, Pid) else by_name.get((plain_name(target[0]), target[1]))
+            target if isinstance(target, Pid) else by_name.get((display_name(target[0]), target[1]))
         )
 
     # The call of a blocked server that isn't in a call any more has timed out.
@@ -146,15 +146,15 @@ def _deadlock_finding(
     cycle: list[Pid],
     blocked: Mapping[Pid, BlockedProcess],
     shell: Shell,
-    callees: Mapping[tuple[str, str], Pid],
+    pids_by_name: Mapping[tuple[str, str], Pid],
 ) -> Finding:
     children = {other.child: other.child_label for other in blocked.values() if other.child}
-    labels = {pid: name for (name, _), pid in callees.items()} | children
+    labels = {pid: name for (name, _), pid in pids_by_name.items()} | children
     labels |= {pid: other.label for pid, other in blocked.items()}
     members = [NodeId(f"`{labels.get(pid) or format_pid(pid)}` on {pid.node}") for pid in cycle]
     victim = next((pid for pid in cycle if pid in children), server.process)
-    pid = shell.call("c", "pid", "0", str(victim.id), str(victim.serial))
-    kill = shell.call("erlang", "exit", pid, shell.format_atom("kill"))
+    pid = shell.format_call("c", "pid", "0", str(victim.id), str(victim.serial))
+    kill = shell.format_call("erlang", "exit", pid, shell.format_atom("kill"))
     return Finding(
         "messages-wait",
         f"Calls hang at {members[0]}: deadlock",
@@ -170,14 +170,14 @@ def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     node = NodeId(str(server.process.node))
     subject = f"`{server.label or format_pid(server.process)}` on {node}"
     if server.postponed:
-        pid = shell.call("c", "pid", "0", str(server.process.id), str(server.process.serial))
+        pid = shell.format_call("c", "pid", "0", str(server.process.id), str(server.process.serial))
         cause = f"the state machine has postponed {counted(server.postponed, 'call')}"
         return Finding(
             "messages-wait",
             f"Calls hang at {subject}",
             f"{cause}, the oldest for over {CALL_S:.0f} s",
             (node,),
-            next_step=f"to see its state, run {shell.call('sys', 'get_state', pid)} there",
+            next_step=f"to see its state, run {shell.format_call('sys', 'get_state', pid)} there",
             short_cause=cause,
             short_step="inspect its state",
             subcode="calls-postponed",
@@ -202,7 +202,7 @@ def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     )
 
 
-def _format_target(target: Target) -> str:
+def _format_target(target: ProcessRef) -> str:
     if isinstance(target, Pid):
         return f"{format_pid(target)} on {target.node}"
-    return f"`{plain_name(target[0])}` on {target[1]}"
+    return f"`{display_name(target[0])}` on {target[1]}"

@@ -12,25 +12,27 @@ from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.elixir.presence import StaleCopy
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
-from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
-from tui.engines.erlang.hash_rings import format_removal
+from tui.engines.erlang.elixir.state import AppStates, SubjectAndFinding, connected_pairs
+from tui.engines.erlang.hash_rings import format_remove_node_call
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import counted, joined
-from tui.view.ring_ranges import differing_fraction, ownership_fractions
+from tui.view.ring_ranges import fraction_with_different_owners, ownership_fractions
 
 
-def find_pubsub_problems(states: States) -> Iterator[SubjectAndFinding]:
+def find_pubsub_problems(states: AppStates) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each Phoenix.PubSub instance that has a problem."""
     for name in sorted({name for state in states.values() for name in state.pubsubs}):
         pubsubs = {n: state.pubsubs[name] for n, state in states.items() if name in state.pubsubs}
         pairs = list(connected_pairs(states, pubsubs))
-        finding = _check_pools(name, pubsubs, pairs) or _check_shard_members(name, pubsubs, pairs)
+        finding = _check_pool_sizes(name, pubsubs, pairs) or _check_shard_members(
+            name, pubsubs, pairs
+        )
         if finding:
             yield name, finding
 
 
-def _check_pools(
-    name: str, pubsubs: Mapping[NodeId, PubSubState], pairs: list[tuple[NodeId, NodeId]]
+def _check_pool_sizes(
+    name: str, pubsubs: Mapping[NodeId, PubSubState], links: list[tuple[NodeId, NodeId]]
 ) -> Finding | None:
     """Report nodes that broadcast to PubSub shards that don't exist on a peer.
 
@@ -39,7 +41,7 @@ def _check_pools(
     """
     lost = {
         (sender, receiver): len(missed) / len(pubsubs[sender].broadcast_pool)
-        for sender, receiver in pairs
+        for sender, receiver in links
         if (missed := pubsubs[sender].broadcast_pool - pubsubs[receiver].pool)
     }
     if not lost:
@@ -61,14 +63,14 @@ def _check_pools(
 
 
 def _check_shard_members(
-    name: str, pubsubs: Mapping[NodeId, PubSubState], pairs: list[tuple[NodeId, NodeId]]
+    name: str, pubsubs: Mapping[NodeId, PubSubState], links: list[tuple[NodeId, NodeId]]
 ) -> Finding | None:
     """Report nodes whose `pg` scope doesn't list a connected peer as a member of a PubSub shard
     that the peer runs.
     """
     unaware = [
         (sender, receiver)
-        for sender, receiver in pairs
+        for sender, receiver in links
         if any(
             receiver not in pubsubs[sender].shards.get(shard, ())
             for shard in pubsubs[sender].broadcast_pool
@@ -89,7 +91,7 @@ def _check_shard_members(
     )
 
 
-def find_tracker_problems(states: States) -> Iterator[SubjectAndFinding]:
+def find_tracker_problems(states: AppStates) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker whose `pool_size` differs between nodes.
 
     A topic's shard is its hash modulo the pool size, and a shard replicates only to its namesakes.
@@ -111,7 +113,7 @@ def find_tracker_problems(states: States) -> Iterator[SubjectAndFinding]:
 
 
 def describe_stale_presences(
-    states: States, copies: Sequence[StaleCopy]
+    states: AppStates, copies: Sequence[StaleCopy]
 ) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker that has stopped replicating to some node."""
     for name in sorted({copy.tracker for copy in copies}):
@@ -132,20 +134,20 @@ def describe_stale_presences(
         yield name, finding
 
 
-def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[SubjectAndFinding]:
+def find_ring_problems(states: AppStates, responding: Set[NodeId]) -> Iterator[SubjectAndFinding]:
     """Yield a `(ring name, finding)` pair for each problem with a libring hash ring."""
     for name in sorted({name for state in states.values() for name in state.rings}):
         rings = {n: state.rings[name] for n, state in sorted(states.items()) if name in state.rings}
         findings = (
-            _check_inspectors_in_ring(name, states, rings)
+            _check_masterless_not_in_ring(name, states, rings)
             or _check_ring_agreement(name, states, rings),
             _check_ring_owners(name, states, rings, responding),
         )
         yield from ((name, finding) for finding in findings if finding)
 
 
-def _check_inspectors_in_ring(
-    name: str, states: States, rings: Mapping[NodeId, RingLayout]
+def _check_masterless_not_in_ring(
+    name: str, states: AppStates, rings: Mapping[NodeId, RingLayout]
 ) -> Finding | None:
     """Report the names of other masterless commands in a ring. This command removes only its own."""
     names = {
@@ -159,7 +161,7 @@ def _check_inspectors_in_ring(
     nodes = [other for other in names if names[other] == members]
     table = f"{RING_PREFIX}Elixir.{name}"
     table = table if table in states[node].registered else f"{RING_PREFIX}{name}"
-    calls = "; ".join(format_removal(table, member) for member in members)
+    calls = "; ".join(format_remove_node_call(table, member) for member in members)
     fraction = _format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
     return Finding(
         "queries-refused",
@@ -173,7 +175,7 @@ def _check_inspectors_in_ring(
 
 
 def _check_ring_agreement(
-    name: str, states: States, rings: Mapping[NodeId, RingLayout]
+    name: str, states: AppStates, rings: Mapping[NodeId, RingLayout]
 ) -> Finding | None:
     frequency = Counter(rings.values())
     if len(frequency) < 2:
@@ -188,7 +190,7 @@ def _check_ring_agreement(
         cause = f"the ring on {odd} lacks {joined(missing)}"
     elif extra := sorted({*rings[odd].members} - {*rings[usual].members}):
         cause = f"the ring on {odd} also has {joined(extra)}"
-    fraction = _format_percent(differing_fraction(rings[odd], rings[usual]))
+    fraction = _format_percent(fraction_with_different_owners(rings[odd], rings[usual]))
     return Finding(
         "owners-disagree",
         f"{odd} routes {fraction} of the keys of ring {name} differently from {joined(others)}",
@@ -202,7 +204,7 @@ def _check_ring_agreement(
 
 
 def _check_ring_owners(
-    name: str, states: States, rings: Mapping[NodeId, RingLayout], responding: Set[NodeId]
+    name: str, states: AppStates, rings: Mapping[NodeId, RingLayout], responding: Set[NodeId]
 ) -> Finding | None:
     """Report a ring that assigns keys to a node that is down or to a hidden node, such as a shell."""
     live = responding | {peer for state in states.values() for peer in state.connected}
