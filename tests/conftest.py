@@ -35,7 +35,7 @@ settings.register_profile("thorough", max_examples=200, deadline=None, derandomi
 
 # With the default thresholds, garbage collection takes a fifth of the CPU time, because each full
 # collection visits all collected tests and all cached scenarios.
-gc.set_threshold(20_000, 20, 20)
+gc.set_threshold(100_000, 20, 20)
 
 # A shell starts background jobs with SIGINT ignored, and child processes inherit that setting.
 # Restore the handler, so that tests can interrupt the programs that they start.
@@ -51,6 +51,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     settings.load_profile("quick" if config.option.markexpr == "not slow" else "thorough")
+
+
+def pytest_collection_finish() -> None:
+    """Exclude the imported modules and the collected tests from later garbage collections."""
+    gc.freeze()
+
+
+def pytest_sessionfinish() -> None:
+    """Collect garbage once, which reports unclosed resources, and then exclude the cached scenarios.
+    pytest and the interpreter would otherwise visit them in several more collections before the exit.
+    """
+    gc.collect()
+    gc.freeze()
 
 
 class OneProcessPerFile(LoadGroupScheduling):
