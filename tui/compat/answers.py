@@ -58,7 +58,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         return StatusLine(f"No: {secret.status_line.text}", "bad", f"No: {secret.description}")
     if judged.network_groups:
         return _split(judged, away)
-    missed = next((t for t in view.troubles if t.code == "member-away"), None)
+    missed = next((t for t in view.adapter_findings if t.code == "member-away"), None)
     if missed is not None and not away and not missed.nodes:
         return StatusLine(f"{missed.impact}.", "bad")
     if missed is not None and {*away} <= {*missed.nodes}:
@@ -68,7 +68,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         return StatusLine(f"No, {missed.impact}." if named else f"{summary}.", "bad", summary)
     if not away and any(judged.suspicions.values()):
         return _all_run(view, judged)
-    if not away and any(t.code == "links-missing" and t.alarm for t in view.troubles):
+    if not away and any(t.code == "links-missing" and t.alarm for t in view.adapter_findings):
         return StatusLine("Yes, but not all of them reach each other.", "warn")
     if not away:
         all_nodes = f"all {len(states)} nodes are" if len(states) > 1 else "the one node is"
@@ -122,7 +122,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
         if state.agreeing == state.observers > 1
         else f"{state.agreeing} of {counted(state.observers, 'other')} say so"
     )
-    refusals = [t for t in view.troubles if t.code == "queries-refused" and name in t.nodes]
+    refusals = [t for t in view.adapter_findings if t.code == "queries-refused" and name in t.nodes]
     # Recordings of that release have no subcodes.
     running = bool(refusals) and not any(
         t.subcode.endswith("-unnoticed") or NOT_NOTICED in t.cause for t in refusals
@@ -225,9 +225,9 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     if names := nodes_with_lost_data(view, now):
         summary = f"Not known: keys may have gone with the old disks of {joined(names)}"
         return StatusLine(f"{summary}.", "bad", summary)
-    if apart := next((t for t in view.troubles if t.code == "data-diverges"), None):
+    if apart := next((t for t in view.adapter_findings if t.code == "data-diverges"), None):
         return StatusLine(f"No: {apart.impact}.", "bad")
-    lost = next((trouble for trouble in view.troubles if trouble.code == "data-lost"), None)
+    lost = next((trouble for trouble in view.adapter_findings if trouble.code == "data-lost"), None)
     if lost is not None:
         return StatusLine(f"No: {uncapitalize(lost.impact, view.nodes)}.", "bad")
     return None
@@ -274,7 +274,7 @@ def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: i
     if failed := check_failing_operations(view, judged, now):
         summary = f"Yes, but {uncapitalize(as_clauses(failed).short, view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
-    if alarm := next((trouble for trouble in view.troubles if trouble.alarm), None):
+    if alarm := next((trouble for trouble in view.adapter_findings if trouble.alarm), None):
         risk = alarm.code in ("copies-missing", "no-spare")
         summary = f"{'At risk:' if risk else 'Yes, but'} {uncapitalize(alarm.impact.removeprefix(STILL_SERVING_PREFIX), view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)

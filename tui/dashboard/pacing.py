@@ -177,7 +177,7 @@ def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
         (view.events is painted.events or not all(each.ended for each in view.incidents))
         and view.marks == painted.marks
         and view.disagreements is painted.disagreements
-        and view.troubles is painted.troubles
+        and view.adapter_findings is painted.adapter_findings
         and view.load_failed == painted.load_failed
         and not any(map(_is_detecting_failure, view.incidents))
         and (

@@ -549,7 +549,7 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
     The line describes the most severe new problem. If no problem is new, it describes a problem
     that has ended.
     """
-    known = {(t.code, t.nodes) for t in before.troubles}
+    known = {(t.code, t.nodes) for t in before.adapter_findings}
     for finding in payload.findings:
         if (finding.code, finding.nodes) not in known:
             return Phrase(describe_finding(finding), "bad" if finding.alarm else "plain")
@@ -557,7 +557,7 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
     affected = {name for t in payload.findings if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
     resolved = [
-        t for t in before.troubles
+        t for t in before.adapter_findings
         if (t.code, t.nodes) not in now and affected.isdisjoint(t.nodes)
     ]  # fmt: skip
     if traits_of(before.nodes).fixed_owners:  # The problem remains while an owner is down.

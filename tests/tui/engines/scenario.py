@@ -35,7 +35,7 @@ def reschedule(
 
 def diagnoses_of(view: ClusterView) -> list[str]:
     """Return a `CODE/SUBCODE` string for each problem that the adapter reports."""
-    return [f"{finding.code}/{finding.subcode}" for finding in view.troubles]
+    return [f"{finding.code}/{finding.subcode}" for finding in view.adapter_findings]
 
 
 class Observation(NamedTuple):
@@ -51,7 +51,7 @@ class Observation(NamedTuple):
     @property
     def finding(self) -> Finding:
         """The most severe problem that the adapter reports."""
-        return self.view.troubles[0]
+        return self.view.adapter_findings[0]
 
     @property
     def diagnoses(self) -> list[str]:

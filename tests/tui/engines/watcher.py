@@ -55,7 +55,7 @@ class Watcher:
         return any(
             f"{finding.code}/{finding.subcode}".startswith(diagnosis)
             and {*nodes} <= {*finding.nodes}
-            for finding in self.view.troubles
+            for finding in self.view.adapter_findings
         )
 
     def is_healthy(self, size: int) -> bool:

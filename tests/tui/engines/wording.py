@@ -16,9 +16,9 @@ def _messages(seen: Observation) -> str:
     if seen.failure is not None and not seen.view.nodes:
         return f"error:   {seen.failure.detail}\n"
     lines = [f"verdict: {seen.status.verdict}"]
-    if seen.view.troubles:
+    if seen.view.adapter_findings:
         lines.append(f"narrow:  {verdict(seen.view, seen.poll.at).text_for_width(78)}")
-    for finding in seen.view.troubles:
+    for finding in seen.view.adapter_findings:
         lines.append(f"finding: {describe_finding(finding)}")
         if finding.outlook:
             lines.append(f"outlook: {finding.outlook}")

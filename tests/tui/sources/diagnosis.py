@@ -11,7 +11,7 @@ def reasons(view, now):
 
 def diagnoses(view):
     """Return the code and the affected nodes of each problem that the adapter reported."""
-    return [(finding.subcode, finding.nodes) for finding in view.troubles]
+    return [(finding.subcode, finding.nodes) for finding in view.adapter_findings]
 
 
 def all_agree(view, now, count):
@@ -20,6 +20,6 @@ def all_agree(view, now, count):
     return (
         views.all_agree
         and len(views.observers) == count
-        and not view.troubles
+        and not view.adapter_findings
         and not reasons(view, now)
     )

@@ -88,12 +88,12 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     line = verdict(view, now)
     if serves_despite_failures(view, now):
         return [f"{STILL_SERVING_PREFIX}{uncapitalize(line.full_text, view.nodes)}"]
-    if not any(finding.alarm or finding.next_step for finding in view.troubles):
+    if not any(finding.alarm or finding.next_step for finding in view.adapter_findings):
         return [line.full_text]
     lines: list[str] = []
     for span in line.spans:
         finding = span.finding
-        if finding not in view.troubles or not (finding.cause or finding.next_step):
+        if finding not in view.adapter_findings or not (finding.cause or finding.next_step):
             lines.append(line.full_text[span.start : span.end])
             continue
         problem = describe_finding(replace(finding, next_step=""), age_text(view, now, finding))

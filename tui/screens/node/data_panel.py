@@ -93,7 +93,7 @@ def storage_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
         *_hint_fields(scene, node),
         *_transfer_and_fault_fields(node),
     ]
-    if node.telling is None:
+    if node.engine_info is None:
         fields.append(_anti_entropy_field(scene, node))
     count, rooms = room_count_and_names(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
@@ -126,7 +126,7 @@ def _hint_fields(scene: Scene, node: NodeView) -> list[Field]:
             stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
         fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
-    elif node.telling is None:
+    elif node.engine_info is None:
         fields.append(Field("hints stored", "none", "faint"))
     waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))
     if waiting:

@@ -56,7 +56,11 @@ def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
     """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
     metrics = [metric for metric in known if reports_metric(scene.view, metric.figure)]
-    if node.telling is None and node.samples and not any(map(node_detail.memory_mb, node.samples)):
+    if (
+        node.engine_info is None
+        and node.samples
+        and not any(map(node_detail.memory_mb, node.samples))
+    ):
         machine = (m for m in metrics if m.figure in _MACHINE_FIGURES)
         unused = [m for m in machine if not any(map(m.value, node.samples))]
         return [m for m in metrics if m not in unused]

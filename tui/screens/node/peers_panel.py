@@ -27,7 +27,7 @@ _WIDE: Final = 52
 
 def has_estimated_round_trips(node: NodeView) -> bool:
     """Return whether a node's round trips are computed from network coordinates instead of measured."""
-    return node.telling is not None and "round trips" in node.telling.estimates
+    return node.engine_info is not None and "round trips" in node.engine_info.estimates
 
 
 def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:

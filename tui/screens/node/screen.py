@@ -147,7 +147,7 @@ def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -
         lines += wrap_items(storage_summary(scene, node), field_width, box.width - 4, gap=3)[:2]
     panel, below = box.split_top(len(lines) + 2)
     details = _uptime_and_health_labels(scene, node)
-    address = "HTTP address" if node.telling is None else "address"
+    address = "HTTP address" if node.engine_info is None else "address"
     address = "shell command" if SHELL_LABEL in dict(node.extras) else address
     copies = scene.takes_keys and node.window not in ("", UNKNOWN_ADDRESS)
     inner = paint_panel(
@@ -166,7 +166,7 @@ def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -
 
 
 def _address_fields(node: NodeView) -> list[Field]:
-    if node.telling is None:
+    if node.engine_info is None:
         return [
             Field(
                 "HTTP address",
@@ -186,7 +186,7 @@ def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     parts: list[str] = []
     if node.started_at and is_live(node, scene.now) and reports_metric(scene.view, "uptime"):
         parts.append(f"uptime {age(scene.now - node.started_at)}")
-    if node.telling is None:
+    if node.engine_info is None:
         parts.append(f"incarnation {node.incarnation}")
     elif node.incarnation:
         parts.append(f"rejoined {node.incarnation}×")

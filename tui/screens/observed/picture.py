@@ -108,7 +108,9 @@ def is_diagram_worth_showing(scene: Scene) -> bool:
     Nodes without a ring or traffic don't if they have lost their quorum, because no lines connect them.
     """
     ring = ring_to_display(scene.view, scene.now, scene.ring)
-    if ring is None and not any(each.subcode == "no-majority" for each in scene.view.troubles):
+    if ring is None and not any(
+        each.subcode == "no-majority" for each in scene.view.adapter_findings
+    ):
         return True
     if ring_state(scene).membership.network_groups:
         return True

@@ -58,7 +58,7 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
     """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
     omitted if one of the adapter's alarms already explains it.
     """
-    reported = scene.view.troubles
+    reported = scene.view.adapter_findings
     explained = {name for each in reported if each.alarm for name in each.nodes}
     alarms = [
         finding for finding in health_findings(scene.view, scene.now)
@@ -202,7 +202,7 @@ def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: 
 
 def _problem_rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_DiagnosisRow]:
     view = scene.view
-    for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
+    for finding in (*alarms, *(notice for notice in view.adapter_findings if not notice.alarm)):
         yield from _finding_rows(scene, finding, width)
     for check in view.observed.skipped_checks:
         mark = (f"{SETS[scene.glyphs].silent} ", "warn")

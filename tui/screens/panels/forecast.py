@@ -177,21 +177,23 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     view, now = scene.view, scene.now
     if traits_of(view.nodes).fixed_owners:
         return []
-    start = {name: finding.code for finding in view.troubles for name in finding.must_start}
+    start = {name: finding.code for finding in view.adapter_findings for name in finding.must_start}
     table = common_ring(view.nodes, now)
     result = "its slots are served again, from" if table and table.slots else "it rejoins with"
     outcome = f"{result} the data on its disk"
     due = [
         (now + _UNSCHEDULED_US, Forecast(f"once {name} is back", _BACK.get(code, outcome)))
         for name, code in sorted(start.items())
-        if not any(finding.outlook and name in finding.must_start for finding in view.troubles)
+        if not any(
+            finding.outlook and name in finding.must_start for finding in view.adapter_findings
+        )
     ]
     for incident in view.incidents:
         promoted = incident.stage("promoted")
         is_electing = not incident.ended and promoted.began and promoted.open
         if is_electing and incident.subject not in start:
             due.append((now, Forecast("now", f"a replica of {incident.subject} is elected")))
-    refused = {n for t in view.troubles if t.code == "queries-refused" for n in t.nodes}
+    refused = {n for t in view.adapter_findings if t.code == "queries-refused" for n in t.nodes}
     due += [
         (now, Forecast("once detected", f"a replica of {name} is elected"))
         for name, node in view.nodes.items()

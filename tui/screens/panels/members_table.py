@@ -409,7 +409,7 @@ def node_details(scene: Scene, node: NodeView) -> list[str]:
         if reports_metric(scene.view, "operations") and (rate := _format_ops_rate(scene, node)):
             details.append(f"{rate} ops/s")
     if node.gossip not in ("", UNKNOWN_ADDRESS) and (
-        node.telling is None or not node.telling.metrics
+        node.engine_info is None or not node.engine_info.metrics
     ):
         details.append(node.gossip)
     return details

@@ -527,7 +527,7 @@ def fault_label(scene: Scene, incident: Incident) -> str:
     node = scene.view.nodes.get(incident.subject)
     if (
         node is not None
-        and node.telling is not None
+        and node.engine_info is not None
         and _responded_after_marked_dead(node, incident)
     ):
         unknown = (

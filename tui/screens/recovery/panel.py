@@ -118,7 +118,7 @@ def paint_incident_panel(
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
-        needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
+        needs_action = any(t.alarm and t.next_step for t in scene.view.adapter_findings)
         strip, rest = inner.split_top(strip_rows)
         _paint_stage_row(frame, scene, strip, incident, stages)
         if split:

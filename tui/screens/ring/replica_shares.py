@@ -171,7 +171,9 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     hints, and any problems that an external system reports.
     """
     view = scene.view
-    notes: list[StyledSpan] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
+    notes: list[StyledSpan] = [
+        (headline(t), "bad" if t.alarm else "warn") for t in view.adapter_findings
+    ]
     running = [node for node in view.nodes.values() if node.process != "gone"]
     stalled = nodes_not_replicating(view)
     notes += [
@@ -181,7 +183,7 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     ]
     hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
     for node in running:
-        if not view.troubles:
+        if not view.adapter_findings:
             notes += [
                 (f"{node.name} {display_label(k)}: {v}", "warn")
                 for k, v in node.extras

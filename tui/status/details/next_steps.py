@@ -23,7 +23,7 @@ def full_finding_text(view: ClusterView, finding: Finding) -> str:
     The remark that clients are still being served is kept only if an external system's adapter
     reported the problem.
     """
-    if finding in view.troubles:
+    if finding in view.adapter_findings:
         return describe_finding(finding)
     return (
         describe_finding(replace(finding, clients_served=False))
@@ -54,8 +54,8 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
             restart = f"restart {joined(failing)}"
             return _label_next_steps([f"{restart}, or restore access to {endpoints}", restart])
         return _label_next_steps([NOT_MOUNTED]) if assessment.find_alarm("new-disks") else []
-    outlooks = [f"{finding.outlook}." for finding in view.troubles if finding.outlook][:1]
-    problems = [finding for finding in view.troubles if finding.alarm] or alarms(view, now)
+    outlooks = [f"{finding.outlook}." for finding in view.adapter_findings if finding.outlook][:1]
+    problems = [finding for finding in view.adapter_findings if finding.alarm] or alarms(view, now)
     if finding := next((each for each in problems if each.next_step or is_legacy(each)), None):
         # A short step can refer to the cause, unless it names the nodes to start.
         is_complete = traits_of(view.nodes).complete_findings
@@ -70,7 +70,9 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     is_waiting = any(not incident.ended for incident in view.incidents)
     unexplained = [each for each in problems if each.code != "member-away" or not is_waiting]
     if not unexplained:
-        reminders = (f for f in view.troubles if f.code == "recovery-progress" and f.next_step)
+        reminders = (
+            f for f in view.adapter_findings if f.code == "recovery-progress" and f.next_step
+        )
         steps = [step for each in reminders for step in (each.next_step, each.short_step)]
         return [*outlooks, *(_label_next_steps(steps, "Next step") if steps else ())]
     texts = (full_finding_text(view, unexplained[0]), headline(unexplained[0], brief=True))

@@ -61,7 +61,7 @@ def run_health_checks(
     Alarms from an external system's adapter are included. Set `requests_fail` if a workload has
     measured failures, so that no alarm says that clients are still being served.
     """
-    reported = [finding for finding in view.troubles if finding.alarm]
+    reported = [finding for finding in view.adapter_findings if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not membership.observers:
         return [*reported, *own, *([] if is_adapter_detached(view) else [_no_reports_alarm(view)])]
@@ -152,7 +152,7 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     if any(hung):
         impact = member_state_text("paused or hung" if all(hung) else "dead or hung", names)
     step = first_step = ""
-    is_explained = any(finding.alarm for finding in view.troubles)
+    is_explained = any(finding.alarm for finding in view.adapter_findings)
     if is_locally_managed(view):
         verbs = {"paused": "resume", "gone": "start"}
         stopped = {verb: [n for n in names if view.nodes[n].process == process] for process, verb in verbs.items()}  # fmt: skip
@@ -178,7 +178,7 @@ def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | No
 
 
 def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
-    unlinked = any(finding.code == "links-missing" for finding in view.troubles)
+    unlinked = any(finding.code == "links-missing" for finding in view.adapter_findings)
     if not membership.all_agree and not membership.sides and not unlinked:
         dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
         subject = with_verb(dissenters, "disagrees", "disagree", len(dissenters))
@@ -264,10 +264,14 @@ def unhealthy_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
     membership = member_agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
-    already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
+    already_reported = {
+        name for t in view.adapter_findings if t.code == "member-away" for name in t.nodes
+    }
     already_reported.update(nodes_with_failing_api(view, membership))
     # These nodes respond to polls, and only a connection between them is missing.
-    unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
+    unlinked = {
+        name for t in view.adapter_findings if t.code == "links-missing" for name in t.nodes
+    }
     already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
     for name, node in view.nodes.items():
         state = state_of(node, membership, now)

@@ -53,7 +53,7 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
         )
         is_recovering = is_reopened or any(stage.state == "running" for stage in stages)
         return "RECOVERING" if is_recovering else "HEALTHY"
-    reported = [finding for finding in view.troubles if finding.alarm]
+    reported = [finding for finding in view.adapter_findings if finding.alarm]
     codes = {finding.code for finding in reported}
     traits = traits_of(view.nodes)
     if any(finding.subcode in traits.split_subcodes for finding in reported):

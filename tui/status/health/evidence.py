@@ -54,7 +54,7 @@ def unverified_checks(
         checks.append(SkippedCheck("health", (len(errors) == 1 and errors.pop()) or reason, names))
     checks += [
         SkippedCheck("the whole cluster", uncapitalize(notice.impact, view.nodes))
-        for notice in view.troubles
+        for notice in view.adapter_findings
         if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unpolled})
         and not explained.intersection(notice.nodes)
         and not (notice.subcode == "large-cluster" and evidence.probed)

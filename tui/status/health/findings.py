@@ -179,7 +179,7 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     extra = [each for each in displaced if each.code != "client-rates"]
     extra += [*_summary_only_findings(context), *skipped]
     agreed = filter(only_says_nodes_agree, described)
-    notices = (each for each in (*line, *agreed, *extra, *view.troubles) if not each.alarm)
+    notices = (each for each in (*line, *agreed, *extra, *view.adapter_findings) if not each.alarm)
     return Assessment(
         findings=(*context.alarms, *dict.fromkeys(notices)),
         tone=tone,
@@ -216,7 +216,7 @@ def _add_adapter_findings(
     """Add an external system's findings to the status line: alarms at the start, and notices after
     the main message.
     """
-    reported = context.view.troubles
+    reported = context.view.adapter_findings
     # The statement about silent nodes already covers nodes that are out of reach.
     notices = [
         t
@@ -242,7 +242,7 @@ def _add_adapter_findings(
 def _add_availability_findings(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = context.view, context.now
-    own = [finding for finding in context.alarms if finding not in view.troubles]
+    own = [finding for finding in context.alarms if finding not in view.adapter_findings]
     tone, before = add_room_findings(view, now, draft.tone, draft.line)
     tone, line = add_rejected_request_findings(view, now, tone, before, own)
     draft = _LineDraft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
@@ -311,10 +311,10 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     explains the command's exit status.
     """
     view, membership = context.view, context.membership
-    extra = [t for t in view.troubles if t.alarm or t.code in _IMPORTANT_NOTICES]
+    extra = [t for t in view.adapter_findings if t.alarm or t.code in _IMPORTANT_NOTICES]
     if not membership.observers or view.sample is not None:
         return extra
-    own = [finding for finding in context.alarms if finding not in view.troubles]
+    own = [finding for finding in context.alarms if finding not in view.adapter_findings]
     extra += [
         finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
     ]
@@ -339,7 +339,7 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
 
 def _slot_table_mismatch(view: ClusterView, membership: Agreement) -> Finding | None:
     outdated = nodes_with_minority_ring(view, membership)
-    if not outdated or view.troubles:
+    if not outdated or view.adapter_findings:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
     return info_finding("tables-differ", text, nodes=outdated)

@@ -548,7 +548,7 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     other state, such as the members of a Horde supervisor. A problem that the adapter is still
     confirming counts too, because its alarm would follow the end of the incident.
     """
-    alarms = (each for each in view.troubles if each.alarm and each.code in _DISAGREEMENTS)
+    alarms = (each for each in view.adapter_findings if each.alarm and each.code in _DISAGREEMENTS)
     starts = (*(each.since or incident.began for each in alarms), view.observed.confirming_since)
     is_diverged = any(
         incident.began <= since <= incident.ended + _AFTERMATH_US for since in starts if since

@@ -54,7 +54,7 @@ def _describe_silent_external(
         short = f"{all_alive}; {short_detail}" if short_detail else all_alive
         return "good", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
-    unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
+    unreachable = [t for t in view.adapter_findings if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
         return notice("booting")  # The adapter's notice follows.
     if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
@@ -101,7 +101,7 @@ def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
     if engine_info(view) is None or view.nodes[name].rule.leads:
         return info_finding("lone-node", f"{name} is the only node", nodes=[name])
     text = f"{name} is not connected to any node"
-    if any(finding.code == "was-connected" for finding in view.troubles):
+    if any(finding.code == "was-connected" for finding in view.adapter_findings):
         return info_finding("lone-node", text, subcode="was-connected", nodes=[name])
     long = f"{text}; its earlier peers, if any, are unknown"
     return info_finding("lone-node", long, text, subcode="unconnected", nodes=[name])

@@ -104,7 +104,7 @@ class VerdictContext(NamedTuple):
 
     def find_alarm(self, subcode: str) -> Finding | None:
         """Return the alarm with this subcode, if one of the common health checks raised it."""
-        own = (finding for finding in self.alarms if finding not in self.view.troubles)
+        own = (finding for finding in self.alarms if finding not in self.view.adapter_findings)
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
@@ -119,7 +119,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         return "warn", [unconnected]
     if secret := context.find_alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
-    unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
+    unlinked = {name for t in view.adapter_findings if t.code == LINKS_MISSING for name in t.nodes}
     if not unlinked and (forming := describe_startup(context)):
         late = describe_absent_nodes(context)
         return (
@@ -136,7 +136,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         return "bad", describe_network_split(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
     # The adapter reports members that never responded. No node has declared them dead.
-    away = (name for t in view.troubles if t.code == "member-away" for name in t.nodes)
+    away = (name for t in view.adapter_findings if t.code == "member-away" for name in t.nodes)
     absent = {name for name in away if name in view.nodes and not view.nodes[name].reported_at}
     if (unlinked or absent) and all(
         i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))

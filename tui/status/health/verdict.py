@@ -145,7 +145,7 @@ def brief_verdict(
     assessment = assess_health(view, now)
     form = _LineFormat(" ", ".", width, brief=True, figures=FIGURES_MAX)
     first, *others = _dashboard_findings(assessment)
-    if traits_of(view.nodes).complete_findings and first in view.troubles:
+    if traits_of(view.nodes).complete_findings and first in view.adapter_findings:
         others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
     parts = [
         _lead_sentence(view, now, first, form),
@@ -255,7 +255,7 @@ def _format_finding(view: ClusterView, now: int, finding: Finding, form: _LineFo
     """Format one message for the status line. A message from an external system's adapter also
     shows its age, and is shortened to fit the line.
     """
-    if finding not in view.troubles:
+    if finding not in view.adapter_findings:
         return _Sentence(
             finding, f"{short_text(finding) if form.brief else long_text(finding)}{form.end}"
         )
@@ -377,7 +377,7 @@ def _extra_summary_sentences(
     for finding in assessment.extra:
         if any(part.finding == finding for part in parts) or _is_redundant(finding, parts):
             continue
-        if finding.subcode not in MEMBER_STATES or finding in view.troubles:
+        if finding.subcode not in MEMBER_STATES or finding in view.adapter_findings:
             parts.append(_format_finding(view, now, finding, _WIDE))
             continue
         known = _mentioned_nodes(parts) | member_agreement(view, now).suspicions.keys()

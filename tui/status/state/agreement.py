@@ -227,10 +227,10 @@ def compare_member_lists(
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in split if len(side) == 1)
-    cut_off = frozenset(name for name in isolated if nodes[name].telling is not None)
+    cut_off = frozenset(name for name in isolated if nodes[name].engine_info is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
     accused = (nodes[name] for name in observers if subjects[name].accusers)
-    cut_off |= {node.name for node in accused if node.telling and not node.telling.suspects}
+    cut_off |= {node.name for node in accused if node.engine_info and not node.engine_info.suspects}
     healed_at = last_heal_time(incident_log, now)
     suspicions = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
     if healed_at and not any(suspicions.values()):
@@ -284,7 +284,7 @@ def suspicions_of_running_nodes(
     accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
         node = nodes[name]
-        if not opinions[name].accusers or node.telling is not None:
+        if not opinions[name].accusers or node.engine_info is not None:
             continue
         beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
         accusing = {other: b for other, b in beliefs.items() if b and SUSPECT <= b.state <= REMOVED}
@@ -328,7 +328,7 @@ def groups_split_by_faults(
     external cluster.
     """
     cuts = [fault for fault in faults if fault.kind in ("partition", "isolate")]
-    if not cuts or any(nodes[name].telling is not None for name in observers):
+    if not cuts or any(nodes[name].engine_info is not None for name in observers):
         return ()
     cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers}
     for fault in cuts:

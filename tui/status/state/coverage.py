@@ -382,7 +382,7 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
         return NodeState("joining", subject.observers - len(subject.late), observer_count)
     if state is MemberState.ALIVE:
         suspicions = _count_credible_suspicions(subject, membership)
-        suspects = node.telling is None or node.telling.suspects
+        suspects = node.engine_info is None or node.engine_info.suspects
         if suspicions and (suspects or not is_live(node, now)):
             return NodeState("suspect", suspicions, observer_count)
         if node.process in ("gone", "paused"):
@@ -421,7 +421,7 @@ def is_rejoining(node: NodeView, membership: Agreement) -> bool:
     """
     majority = membership.opinions_on_side_of(node.name)[node.name].majority
     return (
-        node.telling is None
+        node.engine_info is None
         and node.name in membership.observers
         and node.name not in membership.suspicions
         and majority is not None

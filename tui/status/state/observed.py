@@ -70,12 +70,12 @@ def is_adapter_detached(view: ClusterView) -> bool:
     """Return whether the adapter has chosen to stay disconnected from the cluster. The state of the
     nodes is then unknown, and their silence is not an outage.
     """
-    return any(finding.code == "nobody-reports" for finding in view.troubles)
+    return any(finding.code == "nobody-reports" for finding in view.adapter_findings)
 
 
 def is_route_down(view: ClusterView) -> bool:
     """Return whether the view is old because the route to the cluster has failed."""
-    return any(finding.subcode == ROUTE_FAILED for finding in view.troubles)
+    return any(finding.subcode == ROUTE_FAILED for finding in view.adapter_findings)
 
 
 def live_view_time(view: ClusterView, now: int) -> TimeUs:
@@ -179,13 +179,13 @@ def ring_availability(
 def _nodes_ignoring_closed_client_ports(view: ClusterView) -> list[NodeView]:
     """Return the nodes. A node that has only closed its client port still responds to its peers."""
     subcodes = traits_of(view.nodes).client_only_subcodes
-    closed = {n for t in view.troubles if t.subcode in subcodes for n in t.nodes}
+    closed = {n for t in view.adapter_findings if t.subcode in subcodes for n in t.nodes}
     return [replace(n, mute=False) if n.name in closed else n for n in view.nodes.values()]
 
 
 def out_of_service_nodes(view: ClusterView) -> frozenset[NodeId]:
     """Return the running nodes whose replicas serve no requests, as in maintenance mode."""
-    return frozenset(name for finding in view.troubles for name in finding.out_of_service)
+    return frozenset(name for finding in view.adapter_findings for name in finding.out_of_service)
 
 
 _VIEWS: Final = IdentityCache[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
@@ -247,7 +247,7 @@ def _is_system_ring(view: ClusterView, name: str) -> bool:
 
 def _preferred_ring_names(view: ClusterView, selected: str) -> list[str]:
     """Return `selected`, followed by the names of the rings that the alarms concern."""
-    alarms = (finding for finding in view.troubles if finding.alarm)
+    alarms = (finding for finding in view.adapter_findings if finding.alarm)
     return [selected, *(ring for alarm in alarms for ring in alarm.rings)]
 
 

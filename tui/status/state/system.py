@@ -46,8 +46,8 @@ def engine_info(view: ClusterView) -> EngineInfo | None:
 def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
     for node in nodes.values():
-        if node.telling is not None:
-            return node.telling
+        if node.engine_info is not None:
+            return node.engine_info
     return None
 
 
@@ -112,5 +112,5 @@ def never_responded(view: ClusterView, name: NodeId) -> bool:
 
 def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
     """Return the nodes that are missing data and are not replicating it."""
-    findings = (finding for finding in view.troubles if finding.code == "copies-missing")
+    findings = (finding for finding in view.adapter_findings if finding.code == "copies-missing")
     return frozenset(name for finding in findings for name in finding.nodes)

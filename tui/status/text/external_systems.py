@@ -48,7 +48,7 @@ def unavailable_reason(view: ClusterView, metric: ReportedFigure) -> str:
     if engine is None or metric in engine.metrics or (metric == "ring" and view.observed.rings):
         return ""
     subcodes = traits_of(view.nodes).empty_subcodes
-    if metric == "ring" and (empty := [t for t in view.troubles if t.subcode in subcodes]):
+    if metric == "ring" and (empty := [t for t in view.adapter_findings if t.subcode in subcodes]):
         return f"{empty[0].impact}."
     if metric == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
@@ -91,7 +91,7 @@ def repair_conditions_and_actions(view: ClusterView, *, is_split: bool) -> list[
 
 def diverged_data_findings(view: ClusterView) -> list[Finding]:
     """Return the findings about diverged databases whose whole explanation is the remedy."""
-    diverged = (t for t in view.troubles if t.code == "data-diverges" and t.detail)
+    diverged = (t for t in view.adapter_findings if t.code == "data-diverges" and t.detail)
     return [finding for finding in diverged if not (finding.cause and finding.next_step)]
 
 
@@ -99,7 +99,9 @@ def with_operator_advice(view: ClusterView, incident: Incident) -> Incident:
     """Return the incident, with advice added if an operator must act. If no replica can replace the
     failed node, the result is marked as needing a restart of that node.
     """
-    findings = [finding for finding in view.troubles if incident.subject in finding.must_start]
+    findings = [
+        finding for finding in view.adapter_findings if incident.subject in finding.must_start
+    ]
     if not findings:
         return incident
     awaited = f"{incident.subject} to be restarted"

@@ -148,7 +148,7 @@ class Drill:
             await self.record("killed")
             # A new connection missed the STATUS_CHANGE events, but must still find node 4 down.
             once = await read_cluster(self.address)
-            assert [f.nodes for f in once.view.troubles if f.alarm] == [(host(4),)]
+            assert [f.nodes for f in once.view.adapter_findings if f.alarm] == [(host(4),)]
             servers.processes[3].send_signal(signal.SIGSTOP)
             finding = await _expect(watcher, "no-quorum", 3, 4)
             await watcher.until(
@@ -213,7 +213,7 @@ class Drill:
             servers.add(5, "r2", "dc1", option, delay, auto_bootstrap=True, initial_token=None)
             await watcher.until(
                 "a warning about the new node",
-                lambda: any(host(5) in f.next_step for f in watcher.view.troubles),
+                lambda: any(host(5) in f.next_step for f in watcher.view.adapter_findings),
                 WITHIN_S,
             )
             await _expect(watcher, "joining", 5)
@@ -239,7 +239,7 @@ async def _expect(watcher: Watcher, subcode: str, *numbers: int) -> Finding:
     wanted = subcode, tuple(map(host, numbers))
 
     def matches() -> list[Finding]:
-        return [f for f in watcher.view.troubles if (f.subcode, f.nodes) == wanted]
+        return [f for f in watcher.view.adapter_findings if (f.subcode, f.nodes) == wanted]
 
     await watcher.until(subcode, lambda: bool(matches()), WITHIN_S)
     return matches()[0]

@@ -68,7 +68,7 @@ async def test_dead_node_still_owns_tokens() -> None:
 async def test_two_dead_nodes_cost_some_ranges_their_quorum() -> None:
     seen = await scenarios.recorded.last("two-down")
     seen.expect("queries-refused/no-quorum", f"{N3} {N4}", "shop", must_start=f"{N3} {N4}")
-    assert [finding.rings for finding in seen.view.troubles] == [("shop", "system_auth")]
+    assert [finding.rings for finding in seen.view.adapter_findings] == [("shop", "system_auth")]
     assert "replace" not in seen.text + "".join(stage.detail for stage in seen.poll.recovery)
 
 
@@ -97,7 +97,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
         (N4, "running"),
         (N4, "manual"),
     ]
-    assert len({f.short_step for f in streaming.view.troubles if f.alarm}) == 1
+    assert len({f.short_step for f in streaming.view.adapter_findings if f.alarm}) == 1
     assert joined.status.fine
     assert "repair --full" in "".join(joined.home(120))
     assert accusers(joined, N4, MemberState.LEFT) == [N1, N2, N3, N5]
@@ -112,7 +112,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
 async def test_replaced_node_is_not_to_be_started_while_the_token_maps_lag() -> None:
     (seen,) = await scenarios.replacement_before_the_token_maps_change.run()
     assert (N4, "running") in [(s.subject, s.state) for s in seen.poll.recovery]
-    assert not any(f"start {N4}" in finding.next_step for finding in seen.view.troubles)
+    assert not any(f"start {N4}" in finding.next_step for finding in seen.view.adapter_findings)
 
 
 async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: Recorded) -> None:
@@ -158,7 +158,7 @@ async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
 
 async def test_slow_gossip_between_survivors_is_not_a_split() -> None:
     seen = await scenarios.slow_gossip_between_survivors.last()
-    assert [(f.subcode, f.nodes) for f in seen.view.troubles] == [("no-quorum", (N1, N3))]
+    assert [(f.subcode, f.nodes) for f in seen.view.adapter_findings] == [("no-quorum", (N1, N3))]
 
 
 async def test_hints_are_not_shown_as_in_delivery_to_a_crashed_node() -> None:
@@ -179,7 +179,7 @@ async def test_shares_equal_those_of_the_queries_that_failed() -> None:
     LOCAL_QUORUM in dc2.
     """
     seen = await scenarios.recorded.last("two-dcs")
-    everywhere, local = seen.view.troubles[:2]
+    everywhere, local = seen.view.adapter_findings[:2]
     assert (everywhere.subcode, everywhere.nodes) == ("no-quorum", (N3, N6, N7))
     assert "23% of shop" in everywhere.impact
     assert (local.subcode, local.nodes, local.rings[0]) == ("no-local-quorum", (N6, N7), "shop")
@@ -195,7 +195,9 @@ async def test_repair_stays_due_for_an_hour_after_an_outage_without_hints() -> N
 
 async def test_hints_can_be_disabled_for_one_data_centre() -> None:
     seen = await scenarios.recorded.last("handoff-off")
-    steps = {f.nodes: f.next_step for f in seen.view.troubles if f.subcode == "handoff-disabled"}
+    steps = {
+        f.nodes: f.next_step for f in seen.view.adapter_findings if f.subcode == "handoff-disabled"
+    }
     assert "enablehintsfordc dc2" in steps[(N1,)]
     assert "enablehandoff" in steps[(N2,)]
 
@@ -240,7 +242,7 @@ async def test_diagnoses(name: str, variant: str, diagnoses: list[str], fine: bo
     seen = await getattr(scenarios, name).last(variant)
     assert {*diagnoses} <= {*seen.diagnoses}
     assert seen.status.fine == fine
-    assert all(0 < len(f.short_step) <= 60 for f in seen.view.troubles if f.alarm)
+    assert all(0 < len(f.short_step) <= 60 for f in seen.view.adapter_findings if f.alarm)
 
 
 def requirements(seen: Observation, kind: str) -> list[tuple[tuple[str, ...], int]]:
@@ -309,7 +311,9 @@ async def test_broken_link_is_reported_although_gossip_goes_around_it(variant: s
 async def test_broken_link_counts_against_the_quorum_of_its_ends() -> None:
     _, seen, _ = await scenarios.waiting_messages.run("with_a_crash")
     assert {
-        f.nodes for f in seen.view.troubles if "shop" in f.rings[:1] and f.subcode == "no-quorum"
+        f.nodes
+        for f in seen.view.adapter_findings
+        if "shop" in f.rings[:1] and f.subcode == "no-quorum"
     } == {(N1, N3), (N3, N4)}
 
 
@@ -432,7 +436,7 @@ async def test_large_cluster_is_verified_with_few_member_lists(
     assert {host for host, _ in large.queries} == {*large.hosts} - {*closed}
     assert len({host for host, text in large.queries if "peers_v2" in text}) == 16
     assert build_status(result.view, result.at).verified
-    assert [f.nodes for f in result.view.troubles if f.alarm] == [closed] * len(closed)
+    assert [f.nodes for f in result.view.adapter_findings if f.alarm] == [closed] * len(closed)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")

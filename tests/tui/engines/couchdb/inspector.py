@@ -55,7 +55,9 @@ class Inspector:
             lambda seen: (
                 not seen.poll.unsettled
                 and subcodes
-                == tuple(f.subcode for f in seen.view.troubles if f.code != "setup-incomplete")
+                == tuple(
+                    f.subcode for f in seen.view.adapter_findings if f.code != "setup-incomplete"
+                )
             ),
             within_s,
         )

@@ -180,7 +180,7 @@ async def test_listed_node_that_is_no_member(cluster: FakeCluster) -> None:
         node.members = node.connected = {C5} if node.name == C5 else {C1, C2, C3}
     async with inspecting(cluster.address(C1, C5)) as inspector:
         seen = await inspector.finds("removed-owner", "not-a-member")
-    assert seen.view.troubles[1].nodes == (C5,)
+    assert seen.view.adapter_findings[1].nodes == (C5,)
 
 
 async def test_maps_are_read_again_after_a_node_lost_its_data(

@@ -431,7 +431,7 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = build_status(view, at).reasons
         assert reason.word == "data-diverges"
-        assert view.troubles[0].subcode.startswith("mnesia-split")
+        assert view.adapter_findings[0].subcode.startswith("mnesia-split")
         await nodes[2].evaluate("application:stop(mnesia)")
         await nodes[2].evaluate(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))

@@ -255,7 +255,7 @@ async def test_suggested_commands_run(tmp_path: Path, alarm: str | int) -> None:
             body = json.dumps({"action": "ACTIVATE", "alarm": alarm}).encode()
             await session.request(Address(members.address()), "/v3/maintenance/alarm", body)
             await seen.until("the alarm", lambda: seen.reports("writes-refused/"))
-            (command,) = re.findall(r"`(.+?)`", seen.view.troubles[0].next_step)
+            (command,) = re.findall(r"`(.+?)`", seen.view.adapter_findings[0].next_step)
             await asyncio.to_thread(
                 subprocess.run, shlex.split(command), check=True, capture_output=True, timeout=30
             )
@@ -306,7 +306,7 @@ async def test_compaction_advice_restores_writes(tmp_path: Path) -> None:
             with pytest.raises(subprocess.CalledProcessError):
                 await asyncio.to_thread(fill)
             await seen.until("the alarm", lambda: seen.reports("writes-refused/full-"))
-            (disarm,) = re.findall(r"`(.+?)`", seen.view.troubles[0].next_step)
+            (disarm,) = re.findall(r"`(.+?)`", seen.view.adapter_findings[0].next_step)
             await asyncio.to_thread(follow_advice)
             await seen.until("space", lambda: seen.reports("writes-refused/alarm-still-set"))
             await asyncio.to_thread(subprocess.run, shlex.split(disarm), check=True, timeout=30)

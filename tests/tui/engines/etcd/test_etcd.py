@@ -147,7 +147,7 @@ async def test_two_unconnected_members_depend_on_the_third() -> None:
     seen = await scenarios.missing_link.last()
     seen.expect("no-spare/depends-on-member", "n2")
     assert (seen.codes, seen.finding.clients_served) == (["no-spare", "links-missing"], True)
-    assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == (
+    assert (seen.view.adapter_findings[1].subcode, seen.view.adapter_findings[1].nodes) == (
         "no-link",
         (N1, N3),
     )

@@ -34,8 +34,8 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
             cluster.servers[900].close()
         view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", max_wait_s=0)
     assert (build_status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
-    assert view.troubles[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
-    assert view.troubles[-1].subcode == "large-cluster"
+    assert view.adapter_findings[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
+    assert view.adapter_findings[-1].subcode == "large-cluster"
     assert cluster.commands["CLUSTER NODES"] == 16
     assert "not-polled" not in [finding.subcode for finding in health_findings(view, at)]
 
@@ -54,7 +54,7 @@ def six(tmp_path: Path) -> Generator[Servers]:
 
 async def until_slow(watcher: Watcher) -> None:
     def is_slow() -> bool:
-        engines = (node.telling for node in watcher.view.nodes.values())
+        engines = (node.engine_info for node in watcher.view.nodes.values())
         return watcher.is_healthy(6) and all(e and e.every_us > 350_000 for e in engines)
 
     await watcher.until("slow polling", is_slow)

@@ -122,7 +122,7 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
         )
         diagnosis = "queries-refused/cluster-down-no-candidate-start-with-data"
         await watcher.until("slots of nobody", lambda: watcher.reports(diagnosis, f"r{dead}"))
-        assert lost in watcher.view.troubles[0].first_step
+        assert lost in watcher.view.adapter_findings[0].first_step
         assert watcher.record(f"r{dead}").stage("promoted").open
 
 

@@ -35,7 +35,7 @@ async def test_suggested_join_command_joins_the_agent() -> None:
         start(2)
         async with watching(f"serf://{','.join(rpc)}") as seen:
             await seen.until("a lone agent", lambda: seen.reports("links-missing/", "shop12"))
-            (step,) = (f.next_step for f in seen.view.troubles if f.nodes == ("shop12",))
+            (step,) = (f.next_step for f in seen.view.adapter_findings if f.nodes == ("shop12",))
             await asyncio.to_thread(
                 subprocess.run, shlex.split(step), check=True, capture_output=True, timeout=30
             )

@@ -205,13 +205,13 @@ def test_stopped_agent_is_reported_by_its_member_name() -> None:
 
 
 def test_all_candidates_for_an_unidentified_agent_are_listed() -> None:
-    (finding,) = result_of("stopped, two candidates").view.troubles
+    (finding,) = result_of("stopped, two candidates").view.adapter_findings
     assert [name in finding.cause for name in ("s1", "s2", "s3")] == [False, True, True]
 
 
 @pytest.mark.parametrize("scenario", ["never joined", "restarted alone"])
 def test_unjoined_agent_gets_a_join_command(scenario: str) -> None:
     view = result_of(scenario).view
-    (finding,) = view.troubles
+    (finding,) = view.adapter_findings
     assert finding.next_step.endswith(f"={view.nodes[NodeId('s3')].window} 127.0.0.1:7946")
     assert finding.ongoing == (scenario == "restarted alone")

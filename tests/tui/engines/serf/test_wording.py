@@ -97,7 +97,7 @@ def finding_texts(scenario):
             for name in TEXT_FIELDS
             if getattr(finding, name)
         }
-        for finding in result_of(scenario).view.troubles
+        for finding in result_of(scenario).view.adapter_findings
     ]
 
 

@@ -204,7 +204,7 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
                 if cause == "booting"
                 else node.evaluate(new_ring("late"))
             )
-            while cause not in [finding.subcode for finding in view.troubles]:
+            while cause not in [finding.subcode for finding in view.adapter_findings]:
                 view = fold(view, await source.poll_once())
                 await asyncio.sleep(0.02)
     finally:

@@ -48,7 +48,9 @@ async def suggested(seen: Watcher, pattern: str) -> re.Match[str]:
     """Wait until the adapter gives advice that matches `pattern`, and return the match."""
 
     def search() -> re.Match[str] | None:
-        return re.search(pattern, " ".join(f"{f.cause} {f.next_step}" for f in seen.view.troubles))
+        return re.search(
+            pattern, " ".join(f"{f.cause} {f.next_step}" for f in seen.view.adapter_findings)
+        )
 
     await seen.until(pattern, lambda: search() is not None)
     match = search()

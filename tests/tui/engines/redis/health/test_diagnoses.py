@@ -179,7 +179,9 @@ def servers(tmp_path: Path) -> Generator[Servers]:
 
 async def advice_for(seen: Watcher, diagnosis: str) -> str:
     await seen.until(diagnosis, lambda: seen.reports(diagnosis))
-    matches = (f for f in seen.view.troubles if f"{f.code}/{f.subcode}".startswith(diagnosis))
+    matches = (
+        f for f in seen.view.adapter_findings if f"{f.code}/{f.subcode}".startswith(diagnosis)
+    )
     return next(matches).next_step
 
 

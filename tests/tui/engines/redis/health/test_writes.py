@@ -11,7 +11,7 @@ from tests.tui.engines.redis.scenarios.writes import open_between
 
 async def test_stuck_slot_is_fixed_at_a_node_that_knows_all_masters() -> None:
     seen = await writes.stuck_slot_with_forgotten_master.last()
-    (stuck,) = (finding for finding in seen.view.troubles if finding.code == "move-stuck")
+    (stuck,) = (finding for finding in seen.view.adapter_findings if finding.code == "move-stuck")
     assert "--cluster" in stuck.next_step
     assert stuck.next_step.endswith("127.0.0.1:27122")
 
