@@ -65,8 +65,6 @@ class Checkout:
         self.root.mkdir()
         for name in ("demo.sh", "requirements.lock", "masterless.py"):
             shutil.copy(ROOT / name, self.root)
-        for name in PACKAGES:
-            shutil.copytree(ROOT / name, self.root / name, ignore=shutil.ignore_patterns("*.pyc"))
         for tool in TOOLS:
             found = shutil.which(tool)
             assert found, tool
@@ -343,6 +341,8 @@ def test_error_for_missing_venv_names_the_package_to_install(tmp_path: Path) -> 
 @pytest.mark.slow
 def test_a_real_installation_runs(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
+    for name in PACKAGES:
+        shutil.copytree(ROOT / name, checkout.root / name, ignore=shutil.ignore_patterns("*.pyc"))
     env = {k: v for k, v in os.environ.items() if k != "VIRTUAL_ENV"}
     command = ["sh", str(checkout.root / "demo.sh"), "--version"]
     ran = subprocess.run(
