@@ -26,7 +26,7 @@ The constructor has no `transport` argument. Every method except `subscribe` is 
 returns an [`AsyncSubscription`](#asyncsubscription). Close the subscriptions before you close the client.
 """
 MAIN_ATTRIBUTES = {
-    "ClusterView": ("at", "nodes", "events", "incidents", "troubles", "observed"),
+    "ClusterView": ("at", "nodes", "events", "incidents", "adapter_findings", "observed"),
     "NodeView": ("window", "connected", "reported_at", "beliefs", "transfers", "rule", "extras"),
     "Finding": ("code", "subcode", "severity", "alarm", "impact", "cause", "next_step", "nodes", "since"),
     "Incident": ("subjects", "removed", "returned"),

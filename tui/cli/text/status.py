@@ -20,7 +20,7 @@ from tui.cli.text.observed_report import (
     recovery_lines,
     truncate_lines,
 )
-from tui.cli.text.status_report import MasterStatus, NodeStatus, PredictionStatus, Status
+from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import member_state_text
 from tui.status.health.restarts import serves_despite_failures
@@ -264,7 +264,7 @@ def _likely_netsplit_causes(report: Status) -> str:
     )
 
 
-def _format_master(master_status: MasterStatus | None) -> str:
+def _format_master(master_status: RuleStatus | None) -> str:
     """Format the master that a node follows, or "MASTER" if the node is the master."""
     if master_status is None:
         return "-"

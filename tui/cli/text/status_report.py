@@ -57,7 +57,7 @@ from tui.view.model import ClusterView, NodeView
 _LABEL_WIDTH_MAX: Final = 24
 
 
-class MasterStatus(Struct, frozen=True):
+class RuleStatus(Struct, frozen=True):
     """The current master according to one node, as reported in `status --json`."""
 
     master: str
@@ -145,7 +145,7 @@ class NodeStatus(Struct, frozen=True):
     """Address of the node's HTTP API."""
     seen_by: dict[str, str]
     """The node's membership state according to each other reporting node."""
-    rule: MasterStatus | None
+    rule: RuleStatus | None
     """The node's view of the current master. Its fields are empty in a masterless cluster. None if
     the node is not reporting.
     """
@@ -542,7 +542,7 @@ def _node_status(
             observer: "unknown" if belief is None else belief.state.label
             for observer, belief in beliefs.items()
         },
-        rule=MasterStatus(node.rule.master, node.rule.term, node.rule.leads)
+        rule=RuleStatus(node.rule.master, node.rule.term, node.rule.leads)
         if reporting and has_master_info
         else None,
         queue=node.queue if reporting else None,
