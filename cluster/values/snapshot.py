@@ -26,6 +26,10 @@ class KnownMember(Struct, frozen=True, array_like=True):
     """Time of the last packet received directly from the member, or 0 if there was none."""
 
 
+MOVES_PREFIX: Final = "moves "
+"""Starts the stored key of each row in a node's `extras` that describes a data migration."""
+
+
 class RingTable(Struct, frozen=True, array_like=True):
     """The assignment of partitions to owners that a node is using."""
 
@@ -48,6 +52,11 @@ class RingTable(Struct, frozen=True, array_like=True):
     def is_single_shard(self) -> bool:
         """Whether a single master owns all data, so that there is no ring to display."""
         return self.led and self.partitions == 1
+
+    @property
+    def range_noun(self) -> str:
+        """The word for the unit of data that a master owns."""
+        return "slot" if self.slots or self.is_single_shard else "partition"
 
 
 class HintCount(Struct, frozen=True, array_like=True, gc=False):

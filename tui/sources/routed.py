@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from cluster.runtime import clock
-from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.base import PollingAdapter
@@ -183,7 +183,7 @@ def with_tunnel_advice(poll: Poll, adapter: object) -> Poll:
         if finding.code == OUT_OF_REACH
         for name in finding.nodes
         if poll.failures.get(name, "unreachable") in ("unreachable", "refused", "wrong-protocol")
-        and finding.subcode != "booting"
+        and finding.subcode != BOOTING
         and name in poll.silent
     ]
     endpoints = getattr(getattr(adapter, "poller", None), "endpoints", ())

@@ -20,13 +20,15 @@ from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo, RingTable
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
 from tui.engines.registry import ENGINES
-from tui.screens.panels.stages import stage_titles
+from tui.screens.panels.stages import stage_texts, stage_titles
+from tui.screens.ring.key_lookup import _key_lookup_steps
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import verdict
 from tui.status.state.observed import invalid_key_reason, ring_name
 from tui.status.state.placement import locate_key
 from tui.status.state.system import traits_of
+from tui.status.text.event_log import describe_slot_change
 from tui.view.model import NodeView
 
 ADAPTERS = sorted({engine.adapter for engine in ENGINES.values()})
@@ -157,3 +159,26 @@ def test_subcode_has_only_its_declared_meaning(traits: SystemTraits, state: str)
     finding = Finding("copies-missing", "Reads can be stale", nodes=(A,), subcode="catching-up")
     cluster = polled(traits, findings=(finding,))
     assert cluster_state(cluster.view, cluster.at) == state
+
+
+@pytest.mark.parametrize(("slots", "noun"), [(16_384, "slot"), (0, "partition")])
+def test_sharded_ring_is_described_in_its_own_unit(slots: int, noun: str) -> None:
+    assert noun in describe_slot_change(None, replace(SLOTS, slots=slots), A).text
+
+
+@pytest.mark.parametrize("crc16", [True, False])
+def test_key_lookup_names_crc16_only_if_declared(crc16: bool) -> None:
+    scene = polled(SystemTraits(crc16_slots=crc16)).scene()
+    ring = replace(SLOTS, partitions=1, owners=((0,),))
+    location = locate_key(scene.view, ring, "key")
+    assert location is not None
+    headings = [step.heading for step in _key_lookup_steps(scene, ring, location, 20)]
+    assert ("CRC16" in headings) is crc16
+
+
+def test_failover_of_one_shard_is_not_a_leader_election() -> None:
+    cluster = ObservedCluster()
+    cluster.traits, cluster.rings = SystemTraits(), {}
+    cluster.overrides = {name: {"ring": SLOTS} for name in NAMES}
+    cluster.poll(2)
+    assert "leader" not in stage_texts(cluster.scene(), "promoted").explanation

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.health.checker import READY_US, starting_application_finding
@@ -134,5 +134,5 @@ def find_booting_nodes(
             tuple(names),
             alarm=not others_respond,
             short_cause="masterless waits for the boot",
-            subcode="booting",
+            subcode=BOOTING,
         )

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Final
 
 from cluster.values.members import NOBODY, MemberState, NodeId
-from cluster.values.snapshot import FollowedMaster, RingTable
+from cluster.values.snapshot import MOVES_PREFIX, FollowedMaster, RingTable
 from tui.engines.poll import DetailRow, PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.health.replicas import is_link_down
@@ -138,7 +138,8 @@ class PolledNodeBuilder:
             slots = ranges_of(
                 slot for slot, to, other in own.open if (to, other) == (direction, peer)
             )
-            details.append((f"moves {direction} {names.get(peer, peer[:8])}", slots_text(slots)))
+            key = f"{MOVES_PREFIX}{direction} {names.get(peer, peer[:8])}"
+            details.append((key, slots_text(slots)))
         if info.get("cluster_state", "ok") != "ok":
             details.append(("cluster", info["cluster_state"]))
         if own.master and info.get("master_link_status", "up") != "up":

@@ -26,6 +26,7 @@ from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_action
 from tui.names import Action
 from tui.scene import Scene
+from tui.screens.panels.ring_state import ring_state
 from tui.status.health.incidents import down_since_first_poll, reopen_if_diverged
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.coverage import failed_nodes
@@ -349,9 +350,10 @@ def stage_texts(scene: Scene, name: StageName) -> StageTexts:
     """Return the display texts of a recovery stage.
 
     The texts mention probes and gossip only if the system marks nodes as suspect before it declares
-    them dead.
+    them dead. They don't mention a leader if each partition has its own master.
     """
-    if has_suspect_state(scene.view):
+    is_shard_failover = name in ("promoted", "covered") and ring_state(scene).has_ring
+    if is_shard_failover or has_suspect_state(scene.view):
         return TERMS[name]
     return _TERMS_WITHOUT_SUSPICION.get(name, TERMS[name])
 

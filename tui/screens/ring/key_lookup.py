@@ -130,12 +130,12 @@ def _key_lookup_steps(
     steps: list[_Step] = []
     if location.key:
         key = _Badge(f" {KEY_MARK} {shorten(location.key, key_width)} ", "badge", "accent")
-        digits = f" {location.hash:0{4 if ring.slots else 8}x} "
-        steps += [_Step("key", [key]), _Step("CRC16" if ring.slots else "hash", [_Badge(digits)])]
+        function, digits = ("CRC16", 4) if traits_of(scene.view.nodes).crc16_slots else ("hash", 8)
+        steps += [_Step("key", [key]), _Step(function, [_Badge(f" {location.hash:0{digits}x} ")])]
     replicas = [chip(name) for name in location.replicas]
     if not ring.slots:
         steps.append(_Step("partition", [_Badge(f" {location.partition} ")]))
-    elif location.key:
+    elif location.slot is not None:
         steps.append(_Step("slot", [_Badge(f" {location.slot} ")]))
     else:
         steps.append(_Step("slots", [_Badge(f" {format_slot_range(ring, location.partition)} ")]))

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
-from cluster.values.snapshot import RingTable, TransferRow
+from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
 from tui.draw.frame import Frame, RowCount, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
@@ -187,7 +187,7 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
             notes += [
                 (f"{node.name} {display_label(k)}: {v}", "warn")
                 for k, v in node.extras
-                if "moves" in k
+                if k.startswith(MOVES_PREFIX)
             ]
         for queue in node.hints:
             if queue.count:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import significant_offset_us
 from cluster.values.evidence import Evidence
-from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.causes import CAUSES
@@ -221,7 +221,7 @@ def _add_adapter_findings(
     notices = [
         t
         for t in reported
-        if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes or t.subcode == "booting")
+        if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes or t.subcode == BOOTING)
     ]
     # A message about a recent start must not displace the notice that the data might be lost.
     first = [t for t in notices if t.code == "began-empty" and tone == "good"]
@@ -339,9 +339,9 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
 
 def _slot_table_mismatch(view: ClusterView, membership: Agreement) -> Finding | None:
     outdated = nodes_with_minority_ring(view, membership)
-    if not outdated or view.adapter_findings:
+    if not outdated or view.adapter_findings or not (ring := view.nodes[outdated[0]].ring):
         return None
-    text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
+    text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different {ring.range_noun} table"
     return info_finding("tables-differ", text, nodes=outdated)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from tui.status.health.incidents import refuses_connections, undetected_failure_text
 from tui.status.health.statements import info_finding
@@ -55,7 +55,7 @@ def _describe_silent_external(
         return "good", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
     unreachable = [t for t in view.adapter_findings if t.code == OUT_OF_REACH]
-    if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
+    if {*silent} <= {name for t in unreachable if t.subcode == BOOTING for name in t.nodes}:
         return notice("booting")  # The adapter's notice follows.
     if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
         short = f"{with_verb(silent, 'is', 'are')} unreachable from here"

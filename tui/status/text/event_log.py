@@ -139,13 +139,15 @@ def describe_slot_change(before: RingTable | None, after: RingTable, node: NodeI
     """Describe a change in a node's table of masters and replicas."""
     if successors := find_replacement_masters(before, after):
         clauses = [
-            f"took over the slots of {old}" if new == node else f"saw {new} take over from {old}"
+            f"took over the {after.range_noun}s of {old}"
+            if new == node
+            else f"saw {new} take over from {old}"
             for old, new in sorted(successors.items())
         ]
         return Phrase(", ".join(clauses), "good")
     added = sorted(_replica_pairs(after) - _replica_pairs(before)) if before is not None else []
     if len(added) != 1:
-        return Phrase("updated its slot table")
+        return Phrase(f"updated its {after.range_noun} table")
     replica, master = added[0]
     action = "became" if replica == node else f"saw {replica} become"
     return Phrase(f"{action} a replica of {master}")
