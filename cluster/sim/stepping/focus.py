@@ -53,6 +53,11 @@ class UserRequest(Struct, eq=False):
     flights: list[SentMessage] = []
     """The followed messages that were sent while this was the latest operation."""
 
+    @property
+    def title(self) -> str:
+        """The label at the start of a sentence. A command keeps its case."""
+        return self.label
+
     def finish(self, response: object, *, write_sent: bool) -> None:
         """Record the result. Without a response, a write that was sent might have been applied."""
         if isinstance(response, ReadResponse):
@@ -78,6 +83,10 @@ class Probe(Struct, eq=False):
     @property
     def label(self) -> str:
         return f"the probe of {self.target} by {self.sender}"
+
+    @property
+    def title(self) -> str:
+        return f"The probe of {self.target} by {self.sender}"
 
 
 class RequestTracker:

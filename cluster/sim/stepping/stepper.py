@@ -298,7 +298,7 @@ class Stepper:
             self._state = StepState(
                 self._steps,
                 self._sentence,
-                focus.latest.label if focus.latest else "",
+                focus.latest.title if focus.latest else "",
                 focus.describe_progress(),
                 format_key(key),
                 tuple(

@@ -104,7 +104,6 @@ def paint_banner(frame: Frame, steps: StepView) -> None:
     frame.text(0, ROW, " " * frame.width, bg="warn.bg")
     x = paint_badge(frame, 0, ROW, f"STEP {state.steps}", "warn") + 1
     status = f"{state.operation} {state.progress}." if state.operation else "Step mode is on."
-    status = status.replace("the probe", "The probe", status.startswith("the probe"))
     x = frame.text(x, ROW, fit(status, frame.width - x - 1), "title", bg="warn.bg", bold=True)
     hints = (" Time stands still until your next step.", " Time stands still.")
     frame.text(x, ROW, first_fitting(hints, frame.width - x - 1), bg="warn.bg")
