@@ -71,6 +71,11 @@ class Checkout:
             (self.bin / tool).symlink_to(found)
         self.stub_python = self.tool("stub-python", STUB_PYTHON)
 
+    def copy_source(self) -> None:
+        """Copy the packages, which only the tests that run a real Python need."""
+        for name in PACKAGES:
+            shutil.copytree(ROOT / name, self.root / name, ignore=shutil.ignore_patterns("*.pyc"))
+
     def tool(self, name: str, text: str) -> Path:
         path = self.bin / name
         path.write_text(text)
@@ -284,6 +289,7 @@ def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
 def test_missing_package_is_reinstalled_and_the_command_continues(
     checkout: Checkout, tmp_path: Path
 ) -> None:
+    checkout.copy_source()
     checkout.run()
     checkout.uv_calls()
     damaged = checkout.tool("damaged", f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
@@ -341,8 +347,7 @@ def test_error_for_missing_venv_names_the_package_to_install(tmp_path: Path) -> 
 @pytest.mark.slow
 def test_a_real_installation_runs(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
-    for name in PACKAGES:
-        shutil.copytree(ROOT / name, checkout.root / name, ignore=shutil.ignore_patterns("*.pyc"))
+    checkout.copy_source()
     env = {k: v for k, v in os.environ.items() if k != "VIRTUAL_ENV"}
     command = ["sh", str(checkout.root / "demo.sh"), "--version"]
     ran = subprocess.run(

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from tests.compat.names import old
 from tests.tui.headless import COLOUR, see_cluster
 from tests.tui.story import QUIET, story
+from tui.compat.dashboard import MOVED
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -61,3 +62,9 @@ async def test_old_attributes_and_constructors_reach_the_controllers() -> None:
         assert app.state.selection.screen == "ring"
         assert old("tui.driving.pointer:Pointer")(driven=app).takes("return")
         assert "no link to return from" in app.state.notice
+
+
+def test_every_moved_member_exists_in_its_controller() -> None:
+    app = start(old("tui.dashboard:MasterlessApp"))
+    names = [name.partition("=")[0] for names in MOVED.values() for name in names.split()]
+    assert [name for name in names if not hasattr(app, name)] == []

@@ -214,3 +214,14 @@ def test_every_renamed_method_and_property_can_be_overridden() -> None:
         if getattr_static(custom, new_name) is not override:
             ignored.append(f"{cls.__name__}.{old_name}")
     assert not ignored
+
+
+def test_old_method_name_accepts_old_keywords_without_an_import_of_the_class() -> None:
+    class Link:
+        def set_delay(self, delay_us: int) -> int:
+            return delay_us
+
+    add_old_attributes({"Link": Link}, {"Link": {"slow": "set_delay", "late_us()": "delay_us"}})
+    link = Link()
+    assert (link.slow(late_us=5), link.slow(6), Link.slow(link, late_us=7)) == (5, 6, 7)
+    assert link.slow == link.slow  # A program can remove the method from a list of callbacks.
