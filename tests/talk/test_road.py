@@ -6,6 +6,7 @@ The check runs the whole talk on simulated nodes, as `./demo.sh talk --check` do
 from __future__ import annotations
 
 import asyncio
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,7 @@ STANDARD_TERMS = (
 )
 
 
+@cache
 def road() -> Deck:
     """Parse the bundled slide deck in the same way as the `talk` command."""
     return open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
