@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from cluster.lab.local_cluster import LocalCluster
     from cluster.rooms.json_room import JsonRoom, RoomContext, UnknownMessageError
     from cluster.values.findings import Finding
+    from cluster.values.snapshot import EngineInfo
     from cluster.version import VERSION
     from tui.api.inspection import inspect
     from tui.api.recording import Recording
@@ -75,6 +76,7 @@ __all__ = [
     "ClusterView",
     "Config",
     "ConflictError",
+    "EngineInfo",
     "Fact",
     "FactId",
     "Finding",
@@ -119,6 +121,7 @@ _EXPORTS = {
     "cluster.lab.local_cluster": ("LocalCluster",),
     "cluster.rooms.json_room": ("JsonRoom", "RoomContext", "UnknownMessageError"),
     "cluster.values.findings": ("Finding",),
+    "cluster.values.snapshot": ("EngineInfo",),
     "cluster.version": ("VERSION",),
     "tui.api.inspection": ("inspect",),
     "tui.api.recording": ("Recording",),

@@ -30,6 +30,7 @@ MAIN_ATTRIBUTES = {
     "NodeView": ("window", "connected", "reported_at", "beliefs", "transfers", "rule", "extras"),
     "Finding": ("code", "subcode", "severity", "alarm", "impact", "cause", "next_step", "nodes", "since"),
     "Incident": ("subjects", "removed", "returned"),
+    "EngineInfo": ("engine",),
     "IncidentStage": (),
     "Milestone": (),
     "Config": (),
