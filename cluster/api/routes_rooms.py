@@ -212,7 +212,7 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
 async def close_room(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Close a room and delete its state."""
     request.parse_query()
-    _require_empty_body(request, "a DELETE request")
+    _require_empty_body(request, "DELETE")
     room_request = RoomRequest(name, "close", write_id=parse_write_id(request, "close", b""))
     return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 

@@ -154,7 +154,7 @@ def _describe_read_error(error: Exception) -> str:
     if isinstance(error, OSError):
         return f"this file cannot be read: {error.strerror or error}"
     if isinstance(error, UnknownTextError):
-        return f"this file has {error}"
+        return str(error)
     if not isinstance(error, UnicodeError):
         return f"this is not a text file, because it contains {error}"
     return "this file is not valid UTF-8 text"
