@@ -8,7 +8,6 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.config import TimeUs
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_output_file, parse_seconds
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
@@ -18,6 +17,7 @@ from tui.cli.parser import Parser
 from tui.names import SCREEN_TITLES, screen_name_from_title
 
 if TYPE_CHECKING:
+    from cluster.config import TimeUs
     from tui.recording.reader import Recording
 
 
