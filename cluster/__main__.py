@@ -104,7 +104,7 @@ def _open_log_file(path: str) -> BoundedLogFile | None:
         ) from None
 
 
-class _Security(Struct, frozen=True):
+class _NodeCredentials(Struct, frozen=True):
     """The node's keyring, access tokens and TLS certificate. Each is None if it isn't configured."""
 
     keyring: Keyring | None
@@ -123,7 +123,7 @@ class _Security(Struct, frozen=True):
             await self.certificate.watch_files(clock.wall_ms)
 
 
-def _load_security(options: NodeOptions) -> _Security:
+def _load_credentials(options: NodeOptions) -> _NodeCredentials:
     from cluster.text_files import SecretError
 
     keyring = tokens = certificate = None
@@ -142,7 +142,7 @@ def _load_security(options: NodeOptions) -> _Security:
             certificate = Certificate(Path(options.tls_cert), Path(options.tls_key))
     except SecretError as error:
         raise InvalidOptionsError(str(error), kind=error.kind) from None
-    return _Security(keyring, tokens, certificate)
+    return _NodeCredentials(keyring, tokens, certificate)
 
 
 def _open_store(options: NodeOptions, config: Config) -> Store:
@@ -202,7 +202,7 @@ async def _run_until_shutdown(
     from cluster.runtime.process import ShutdownRequests, StartedNode
     from cluster.values.members import NodeId
 
-    name, security = NodeId(options.name), _load_security(options)
+    name, security = NodeId(options.name), _load_credentials(options)
     with ExitStack() as cleanup:
         udp, tcp = addresses.bind_udp_and_tcp(options.gossip)
         cleanup.callback(udp.close)

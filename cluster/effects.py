@@ -130,8 +130,8 @@ class TopicHistory(Struct, frozen=True):
     items: tuple[BroadcastItem, ...]
 
 
-class ScatterResult(Struct, frozen=True):
-    """The result of sending a separate copy of a message to every subscriber (`ScatterCommand`)."""
+class PerSubscriberPublishResult(Struct, frozen=True):
+    """The result of sending a separate copy of a message to every subscriber (`PublishPerSubscriberCommand`)."""
 
     subscribers: dict[NodeId, int]
     """Number of subscribers that the message was sent to, for each member that has subscribers."""
@@ -160,7 +160,7 @@ class ClusterRooms(Struct, frozen=True):
     """Members that responded, including this node and members without rooms."""
 
 
-class KnownFlows(Struct, frozen=True):
+class KnownPipelines(Struct, frozen=True):
     """The pipelines that a node knows about, and the state of the stages that it runs."""
 
     entries: tuple[FlowEntry, ...]
@@ -176,12 +176,12 @@ Response = (
     | ClusterRooms
     | RoomJob
     | WorkerNotice
-    | KnownFlows
+    | KnownPipelines
     | Refusal
     | Fact
     | BroadcastItem
     | TopicHistory
-    | ScatterResult
+    | PerSubscriberPublishResult
     | None
 )
 """The response to a request. None means that a command succeeded."""
@@ -206,7 +206,7 @@ class DeliverToListeners(Struct, frozen=True):
     """An effect that delivers a message to the local listeners of its topic.
 
     The node requests this once for each message on a topic that was registered with
-    `ListenCommand`. The driver may queue the message for a slow listener, up to its limits. The
+    `SetListenerCountCommand`. The driver may queue the message for a slow listener, up to its limits. The
     node never blocks on a listener.
     """
 

@@ -109,7 +109,7 @@ class Keyring:
         changed = self._file.poll_for_change()
         if not changed and not self._unreadable:
             return False
-        before = self._fingerprint()
+        before = self._secret_ids_and_flags()
         try:
             self.secrets = self._read_secrets()
         except SecretError as error:
@@ -118,9 +118,9 @@ class Keyring:
                 raise
             return False
         self._unreadable = False
-        return before != self._fingerprint()
+        return before != self._secret_ids_and_flags()
 
-    def _fingerprint(self) -> tuple[object, ...]:
+    def _secret_ids_and_flags(self) -> tuple[object, ...]:
         return (self.sends_clear, self.accepts_clear, *(secret.id for secret in self.secrets))
 
     def _read_secrets(self) -> tuple[Secret, ...]:

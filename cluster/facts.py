@@ -310,11 +310,11 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
         if self.reason != "secret":
             return False
         if not self.code:
-            return not _is_legacy_corruption_detail(self.detail)
+            return not _is_legacy_corruption_message(self.detail)
         return self.code not in ("damaged", "replayed")
 
 
-def _is_legacy_corruption_detail(detail: str) -> bool:
+def _is_legacy_corruption_message(detail: str) -> bool:
     """Return whether `detail` reports corruption, for releases that predate `MessageDropped.code`."""
     return detail.startswith("sent ")
 

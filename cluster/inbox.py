@@ -1,7 +1,7 @@
 """Validation and dispatch of incoming packets.
 
 The inbox drops a packet that belongs to another cluster, comes from an earlier boot of its sender,
-or refers to an invalid partition, key or member. `NodeReport` counts each dropped packet.
+or refers to an invalid partition, key or member. `NodeStatusReporter` counts each dropped packet.
 Every other message goes to the component that handles its type.
 """
 
@@ -13,10 +13,10 @@ from typing import Final, get_args
 
 from cluster.config import Config
 from cluster.facts import DropReason
-from cluster.inputs import Received, Rejected
-from cluster.membership.founders import format_founders_flags
+from cluster.inputs import PacketReceived, PacketRejected
+from cluster.membership.founders import format_voter_cli_flags
 from cluster.membership.identity import ClusterIdentity
-from cluster.membership.join import ViewExchange
+from cluster.membership.join import MemberListSync
 from cluster.membership.membership import Membership
 from cluster.membership.probe import Prober
 from cluster.messages import (
@@ -61,7 +61,7 @@ from cluster.messages import (
     TreeRoots,
 )
 from cluster.outbox import Outbox
-from cluster.report import NodeReport
+from cluster.report import NodeStatusReporter
 from cluster.rooms.service import RoomMessage, RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
@@ -88,13 +88,13 @@ _PolicyMessage = Relay | PolicyMessage
 _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
-def _sender_has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
+def _sender_has_new_disk(packet: Packet, sender_record: Claim) -> bool:
     """Return whether the sender now runs with a new data directory. This lets a member return after
     an operator has declared it permanently lost.
     """
     view = packet.body.claims if isinstance(packet.body, PushPull) else ()
     return any(
-        claim.name == sender_claim.name and claim.disk >= sender_claim.disk
+        claim.name == sender_record.name and claim.disk >= sender_record.disk
         for claim in (*view, *packet.claims)
     )
 
@@ -105,10 +105,10 @@ class Inbox:
 
     out: Outbox
     config: Config
-    report: NodeReport
+    report: NodeStatusReporter
     members: Membership
     prober: Prober
-    view_exchange: ViewExchange
+    view_exchange: MemberListSync
     replica: Replica
     hints: Hints
     coordinator: Coordinator
@@ -121,7 +121,7 @@ class Inbox:
     flows: Pipelines
     identity: ClusterIdentity
 
-    def dispatch_packet(self, event: Received) -> None:
+    def dispatch_packet(self, event: PacketReceived) -> None:
         """Validate a packet, apply its membership updates and dispatch its messages."""
         packet = event.packet
         self.report.bytes_in += event.size
@@ -132,12 +132,12 @@ class Inbox:
             return
         sender, body = packet.sender, packet.body
         if type(body) is PushPull and members.founders.differs_from_peer(body):
-            peer_founders = format_founders_flags(body.founders or ())
-            detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_founders_flags(members.founders.names)}"
+            peer_founders = format_voter_cli_flags(body.founders or ())
+            detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_voter_cli_flags(members.founders.names)}"
             self._report_drop("foreign", sender, detail, "founders-differ")
             self.view_exchange.reject_voter_mismatch(packet, body, event.source)
             return
-        if packet.identity != out.identity and not self.identity.accepts(packet):
+        if packet.identity != out.identity and not self.identity.accepts_other_cluster_id(packet):
             refusal = self.identity.describe_rejection(packet)
             self._report_drop("foreign", sender, refusal, "other-cluster")
             self.view_exchange.reject_other_cluster(packet, event.source)
@@ -147,7 +147,7 @@ class Inbox:
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
             detail = f"{sender} sent a packet from an earlier boot"
             self._report_drop("foreign", sender, detail, "earlier-epoch")
-            self.view_exchange.notify_superseded(sender_claim, event.source)
+            self.view_exchange.notify_replaced_process(sender_claim, event.source)
             return
         alive = sender_claim is not None and sender_claim.state is ALIVE
         if (
@@ -169,13 +169,13 @@ class Inbox:
             MESSAGE_HANDLERS[type(body)](self, event, body)
             return
         for message in body.messages:
-            out.swap_causes(())
+            out.swap_causing_fact_ids(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
 
     def _report_drop(self, reason: DropReason, peer: str, detail: str, code: str) -> None:
-        self.report.count_dropped_packet(Rejected(reason, peer, detail, code))
+        self.report.count_dropped_packet(PacketRejected(reason, peer, detail, code))
 
-    def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
+    def _on_membership_message(self, event: PacketReceived, body: _MembershipMessage) -> None:
         sender = event.packet.sender
         match body:
             case Ping() as ping:
@@ -191,7 +191,7 @@ class Inbox:
             case Gossip() | Hello():
                 pass  # The packet's membership updates have already been applied.
 
-    def _on_replica_write(self, event: Received, body: ReplicaWrite) -> None:
+    def _on_replica_write(self, event: PacketReceived, body: ReplicaWrite) -> None:
         packet = event.packet
         sender, traced, number = packet.sender, packet.traced, body.number
         partition, key, versions = body.partition, body.key, body.versions
@@ -203,7 +203,7 @@ class Inbox:
             return
         if (
             number > 0
-            and (fence := self.replica.find_blocking_token(partition, key, versions)).number
+            and (fence := self.replica.find_newer_fencing_token(partition, key, versions)).number
         ):
             reason = format_fence_error(fence, self.out.name)
             self._acknowledge_write(sender, number, reason, traced, key, fence.number)
@@ -216,7 +216,7 @@ class Inbox:
             lambda refused: self._acknowledge_write(sender, number, refused, traced, key),
         )
 
-    def _on_replica_write_ack(self, event: Received, body: ReplicaWritten) -> None:
+    def _on_replica_write_ack(self, event: PacketReceived, body: ReplicaWritten) -> None:
         number = body.number
         if number > 0:
             self.coordinator.writes.on_replica_response(
@@ -227,7 +227,7 @@ class Inbox:
         else:
             self.hints.on_write_response(number, body.refused)
 
-    def _on_replica_read(self, event: Received, body: ReplicaRead) -> None:
+    def _on_replica_read(self, event: PacketReceived, body: ReplicaRead) -> None:
         packet = event.packet
         sender, key, partition = packet.sender, body.key, body.partition
         if not self._validate_replica_request(partition, key, sender):
@@ -238,10 +238,10 @@ class Inbox:
         address = self.members.claims[sender].gossip
         self.out.send(sender, address, "stream", response, traced=packet.traced, key=key)
 
-    def _on_replica_read_response(self, event: Received, body: ReplicaValue) -> None:
+    def _on_replica_read_response(self, event: PacketReceived, body: ReplicaValue) -> None:
         reads = self.coordinator.reads
         sender = event.packet.sender
-        reads.on_replica_response(
+        reads.on_read_response(
             body.number, sender, body.versions, receiving=body.receiving, owner=body.owner
         )
 
@@ -268,7 +268,7 @@ class Inbox:
             sender, ReplicaWritten(request_id, error, fencing_token), traced=traced, key=key
         )
 
-    def _on_peer_message(self, event: Received, body: _PeerMessage) -> None:
+    def _on_peer_message(self, event: PacketReceived, body: _PeerMessage) -> None:
         sender = event.packet.sender
         match body:
             case Forward(number, request):
@@ -281,19 +281,19 @@ class Inbox:
             case FetchPage() as page:
                 self.transfers.on_page(page, sender)
             case DrainAsk() as drain_request:
-                self.drain.on_request(drain_request, sender)
+                self.drain.on_draining_peer_poll(drain_request, sender)
             case DrainAnswer() as drain_response:
-                self.drain.on_response(drain_response, sender)
+                self.drain.on_new_owner_progress(drain_response, sender)
 
-    def _on_tombstone_gc_message(self, event: Received, body: _ReapingMessage) -> None:
+    def _on_tombstone_gc_message(self, event: PacketReceived, body: _ReapingMessage) -> None:
         sender = event.packet.sender
         match body:
             case ReapAsk() as request:
-                self.reaper.on_proposal(request, sender)
+                self.reaper.on_removal_proposal(request, sender)
             case ReapAnswer() as response:
-                self.reaper.on_response(response, sender)
+                self.reaper.on_removal_vote(response, sender)
             case ReapCommit() as commit:
-                self.reaper.on_commit(commit, sender)
+                self.reaper.on_removal_commit(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a node sent a message that only clients may send"
                 self._report_drop("unknown", event.source, detail, "client-message")
@@ -307,7 +307,7 @@ class Inbox:
         self._report_drop("unknown", sender, "the sender is not a known member", "unknown-sender")
         return False
 
-    def _on_policy_message(self, event: Received, body: _PolicyMessage) -> None:
+    def _on_master_protocol_message(self, event: PacketReceived, body: _PolicyMessage) -> None:
         sender = event.packet.sender
         if not self._validate_sender(sender):
             return
@@ -317,11 +317,11 @@ class Inbox:
         else:
             self.coordinator.policy.on_message(body, sender)
 
-    def _on_room_message(self, event: Received, body: RoomMessage) -> None:
+    def _on_room_message(self, event: PacketReceived, body: RoomMessage) -> None:
         if self._validate_sender(event.packet.sender):
             self.rooms.on_message(body, event.packet.sender)
 
-    def _on_pipeline_message(self, event: Received, body: _FlowMessage) -> None:
+    def _on_pipeline_message(self, event: PacketReceived, body: _FlowMessage) -> None:
         sender = event.packet.sender
         if not self._validate_sender(sender):
             return
@@ -333,7 +333,7 @@ class Inbox:
             case FlowAnnouncement() as announcement:
                 self.flows.on_announcement(announcement)
 
-    def _on_broadcast_message(self, event: Received, body: _BroadcastMessage) -> None:
+    def _on_broadcast_message(self, event: PacketReceived, body: _BroadcastMessage) -> None:
         sender = event.packet.sender
         if not self._validate_sender(sender):
             return
@@ -349,7 +349,7 @@ class Inbox:
             case SubscribersAnswer() as response:
                 self.topics.census.on_count_response(response, sender)
 
-    def _on_repair_message(self, event: Received, body: _RepairMessage) -> None:
+    def _on_repair_message(self, event: PacketReceived, body: _RepairMessage) -> None:
         sender = event.packet.sender
         match body:
             case TreeRoots() as roots:
@@ -361,7 +361,7 @@ class Inbox:
             case LeafRecords() as records:
                 self.antientropy.on_records(records, sender)
             case LeafPush() as push:
-                self.antientropy.on_push(push, sender)
+                self.antientropy.on_pushed_records(push, sender)
 
 
 # A lookup by type is faster than `match`, where each failed pattern costs 80 ns. Every message type
@@ -376,7 +376,7 @@ MESSAGE_HANDLERS: Final[Mapping[type, Callable[..., None]]] = {
     **dict.fromkeys(get_args(_RepairMessage), Inbox._on_repair_message),
     **dict.fromkeys(get_args(_ReapingMessage), Inbox._on_tombstone_gc_message),
     **dict.fromkeys(get_args(_BroadcastMessage), Inbox._on_broadcast_message),
-    **dict.fromkeys(get_args(_PolicyMessage), Inbox._on_policy_message),
+    **dict.fromkeys(get_args(_PolicyMessage), Inbox._on_master_protocol_message),
     **dict.fromkeys(get_args(RoomMessage), Inbox._on_room_message),
     **dict.fromkeys(get_args(_FlowMessage), Inbox._on_pipeline_message),
 }

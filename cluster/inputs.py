@@ -41,7 +41,7 @@ class Booted(Struct, frozen=True):
     """Epoch of the previous boot with this data directory, or 0 if the directory is new."""
     joins: bool = False
     """Whether the node has seeds to join, even if their names aren't resolved yet (see
-    `NamesChanged`).
+    `DnsChanged`).
     """
     commits: int = 0
     """Number of commits to the data directory so far, or 0 if the driver doesn't count them."""
@@ -49,7 +49,7 @@ class Booted(Struct, frozen=True):
     """Whether the operator declared that the disk was restored from a backup."""
 
 
-class NamesChanged(Struct, frozen=True):
+class DnsChanged(Struct, frozen=True):
     """Host names in the node's configuration now resolve to different addresses."""
 
     seeds: tuple[Address, ...]
@@ -60,7 +60,7 @@ class NamesChanged(Struct, frozen=True):
     """Address of this node's HTTP API."""
 
 
-class Received(Struct, frozen=True, gc=False):
+class PacketReceived(Struct, frozen=True, gc=False):
     """A well-formed packet arrived. Responses to a datagram go to the address `source`."""
 
     packet: Packet
@@ -68,7 +68,7 @@ class Received(Struct, frozen=True, gc=False):
     size: int
 
 
-class Rejected(Struct, frozen=True):
+class PacketRejected(Struct, frozen=True):
     """A notice that the network layer dropped incoming data. The data was malformed or too large,
     or an injected fault blocked it.
     """
@@ -204,12 +204,12 @@ class PublishCommand(Struct, frozen=True):
     direct_copies: dict[NodeId, int] = {}
 
 
-class ScatterCommand(Struct, frozen=True):
+class PublishPerSubscriberCommand(Struct, frozen=True):
     """A request to send a separate copy of a message to every subscriber in the cluster.
 
     This naive method exists for comparison with the broadcast tree. The node first queries every
     member for its subscriber count, and doesn't retain the message. The response is a
-    `ScatterResult` once all copies are sent, or a `Refusal`.
+    `PerSubscriberPublishResult` once all copies are sent, or a `Refusal`.
     """
 
     topic: str
@@ -219,7 +219,7 @@ class ScatterCommand(Struct, frozen=True):
 class SubscribeCommand(Struct, frozen=True):
     """A request to set the number of simulated subscribers to a topic on this node.
 
-    These subscribers are counted in addition to real listeners (`ListenCommand`), but receive no
+    These subscribers are counted in addition to real listeners (`SetListenerCountCommand`), but receive no
     data. The node responds immediately.
     """
 
@@ -227,7 +227,7 @@ class SubscribeCommand(Struct, frozen=True):
     subscribers: int
 
 
-class ListenCommand(Struct, frozen=True):
+class SetListenerCountCommand(Struct, frozen=True):
     """A request to set how many real clients listen to a topic on this node.
 
     While the number is above 0, the node emits `DeliverToListeners` for each message on the topic.
@@ -244,7 +244,7 @@ class TopicQuery(Struct, frozen=True):
     topic: str
 
 
-class LinksCommand(Struct, frozen=True):
+class SetBroadcastPeersCommand(Struct, frozen=True):
     """A request to forward broadcasts to the peers in `links` instead of along the usual broadcast
     tree. An empty list restores the tree.
     """
@@ -256,7 +256,7 @@ class RoomsQuery(Struct, frozen=True):
     """A request to list the rooms on all live members. The response is a `ClusterRooms`."""
 
 
-class FlowCommand(Struct, frozen=True):
+class StartPipelineCommand(Struct, frozen=True):
     """A request to start a pipeline. Every node learns of it and runs the stages assigned to that
     node.
 
@@ -267,7 +267,7 @@ class FlowCommand(Struct, frozen=True):
     spec: FlowSpec
 
 
-class FlowStop(Struct, frozen=True):
+class StopPipelineCommand(Struct, frozen=True):
     """A request to stop a pipeline on all nodes and discard its queued items. The response is
     immediate.
     """
@@ -275,13 +275,18 @@ class FlowStop(Struct, frozen=True):
     name: str
 
 
-class FlowQuery(Struct, frozen=True):
-    """A request for the known pipelines and their local stages. The response is a `KnownFlows`."""
+class PipelinesQuery(Struct, frozen=True):
+    """A request for the known pipelines and their local stages. The response is a `KnownPipelines`."""
 
 
-FlowRequest = FlowCommand | FlowStop | FlowQuery
+FlowRequest = StartPipelineCommand | StopPipelineCommand | PipelinesQuery
 BroadcastRequest = (
-    PublishCommand | ScatterCommand | SubscribeCommand | ListenCommand | TopicQuery | LinksCommand
+    PublishCommand
+    | PublishPerSubscriberCommand
+    | SubscribeCommand
+    | SetListenerCountCommand
+    | TopicQuery
+    | SetBroadcastPeersCommand
 )
 Request = (
     PutRequest
@@ -302,7 +307,7 @@ Request = (
 )
 
 
-class Requested(Struct, frozen=True, gc=False):
+class RequestReceived(Struct, frozen=True, gc=False):
     """A request from a client or an operator. The node emits exactly one `Reply` with the same ID."""
 
     id: RequestId
@@ -359,15 +364,15 @@ class ProcessMeasured(Struct, frozen=True):
 
 Input = (
     Booted
-    | NamesChanged
-    | Received
-    | Rejected
+    | DnsChanged
+    | PacketReceived
+    | PacketRejected
     | LinkClosed
     | TimerFired
     | Persisted
     | PersistRefused
     | CorruptionFound
-    | Requested
+    | RequestReceived
     | RequestAbandoned
     | FaultChanged
     | ProcessMeasured

@@ -908,7 +908,7 @@ class RoomWatch(Struct, frozen=True, array_like=True, tag=80):
 
 TOPIC_CHARACTERS_MAX: Final = 128
 HOPS_MAX: Final = 255
-"""Maximum value of a message's hop count. Only manually configured links (`LinksCommand`) make
+"""Maximum value of a message's hop count. Only manually configured links (`SetBroadcastPeersCommand`) make
 paths this long.
 """
 Topic = Annotated[str, Meta(min_length=1, max_length=TOPIC_CHARACTERS_MAX)]
@@ -983,7 +983,7 @@ class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
     """A message that is addressed to one subscriber on the receiving node. Subscribers are numbered
     from 1.
 
-    `ScatterCommand` and `PublishCommand.direct_copies` send one such message for each subscriber. The
+    `PublishPerSubscriberCommand` and `PublishCommand.direct_copies` send one such message for each subscriber. The
     message isn't acknowledged, retained or recovered after a loss.
     """
 
@@ -993,7 +993,7 @@ class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
 
 
 class SubscribersAsk(Struct, frozen=True, array_like=True, tag=70):
-    """A request for a member's number of subscribers to a topic, sent for a `ScatterCommand`.
+    """A request for a member's number of subscribers to a topic, sent for a `PublishPerSubscriberCommand`.
 
     The response is a `SubscribersAnswer`.
     """

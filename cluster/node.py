@@ -31,27 +31,27 @@ from cluster.inbox import Inbox
 from cluster.inputs import (
     Booted,
     CorruptionFound,
+    DnsChanged,
     DrainCommand,
     FaultChanged,
-    FlowCommand,
-    FlowQuery,
-    FlowStop,
     ForgetCommand,
     Input,
     JoinCommand,
     LeaveCommand,
     LinkClosed,
-    NamesChanged,
+    PacketReceived,
+    PacketRejected,
     Persisted,
     PersistRefused,
+    PipelinesQuery,
     ProcessMeasured,
-    Received,
-    Rejected,
     RequestAbandoned,
-    Requested,
     RequestId,
+    RequestReceived,
     RoomsQuery,
     SnapshotQuery,
+    StartPipelineCommand,
+    StopPipelineCommand,
     TimerFired,
     TimerKey,
     TransferCommand,
@@ -61,7 +61,7 @@ from cluster.masters.fixed import PrimaryPolicy, SingleMaster
 from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.majority import Majority
 from cluster.membership.identity import ClusterIdentity
-from cluster.membership.join import ViewExchange
+from cluster.membership.join import MemberListSync
 from cluster.membership.membership import Membership
 from cluster.membership.probe import Prober
 from cluster.messages import (
@@ -73,7 +73,7 @@ from cluster.messages import (
     UpdateRequest,
 )
 from cluster.outbox import Outbox
-from cluster.report import NodeReport, ReportSources
+from cluster.report import NodeStatusReporter, ReportSources
 from cluster.rooms.service import RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
@@ -148,7 +148,7 @@ class Node:
         )
         self.antientropy.receiving = self.transfers.receiving
         self.drain = Drain(out, config, members, placement, records, self.transfers, hints)
-        self.drain.complete_owners = self.misplaced.count_confirmed_owners
+        self.drain.complete_owners = self.misplaced.count_synced_owners
         self.drain.verify_copies = self.antientropy.verify_misplaced_copies
         operations = self.coordinator.operations
         self.reaper = Reaper(
@@ -157,7 +157,7 @@ class Node:
         self.prober = Prober(out, config.membership, members, rng)
         self.departure = GracefulLeave(out, members, placement, self.drain, self.prober.send_gossip)
         self.drain.on_leave = self.departure.on_drain_ended
-        self.view_exchange = ViewExchange(out, config.membership, members, rng)
+        self.view_exchange = MemberListSync(out, config.membership, members, rng)
         self.identity = ClusterIdentity(out, members)
         self.identity.joining = self.view_exchange.is_joining
         self.topics = Topics(out, config.spread, config.observe, members, rng)
@@ -183,7 +183,7 @@ class Node:
             self.rooms,
             self.topics,
         )
-        self._report = NodeReport(out, config, sources)
+        self._report = NodeStatusReporter(out, config, sources)
         self._inbox = Inbox(
             out,
             config,
@@ -235,15 +235,15 @@ class Node:
     def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
         """Return a table that maps every `Input` type to its handler."""
         return {
-            Received: self._inbox.dispatch_packet,
+            PacketReceived: self._inbox.dispatch_packet,
             TimerFired: self._on_timer_fired,
             Persisted: self._on_persisted,
-            Requested: self._on_request,
+            RequestReceived: self._on_request,
             LinkClosed: self._on_link_closed,
-            ProcessMeasured: self._on_process_measured,
+            ProcessMeasured: self._on_process_metrics,
             Booted: self._boot,
-            NamesChanged: self._on_dns_changed,
-            Rejected: self._report.count_dropped_packet,
+            DnsChanged: self._on_dns_changed,
+            PacketRejected: self._report.count_dropped_packet,
             PersistRefused: self._on_persist_refused,
             CorruptionFound: self._on_corruption_found,
             RequestAbandoned: self._on_request_abandoned,
@@ -252,10 +252,10 @@ class Node:
 
     def _on_persisted(self, event: Persisted) -> None:
         self._report.set_disk_error(event.disk_error, event)
-        self._update_commit_count(event.commits)
+        self._update_disk_commit_count(event.commits)
         self._out.on_persisted(event.token)
 
-    def _update_commit_count(self, commits: int) -> None:
+    def _update_disk_commit_count(self, commits: int) -> None:
         disks = self.members.disks
         if commits > disks.commits:
             disks.commits = commits
@@ -268,10 +268,10 @@ class Node:
         self.trees.invalidate_all()
         self.reaper.rescan_all()
 
-    def _on_process_measured(self, event: ProcessMeasured) -> None:
+    def _on_process_metrics(self, event: ProcessMeasured) -> None:
         self._report.measured = event
         self._report.set_disk_error(event.disk_error, event)
-        self._update_commit_count(event.commits)
+        self._update_disk_commit_count(event.commits)
         self.members.health.record_timer_lag(event.lag_us)
 
     def _on_corruption_found(self, event: CorruptionFound) -> None:
@@ -325,7 +325,7 @@ class Node:
         # voter's disk isn't new even without keys, because it might be an older copy.
         new_disk = drained or event.restored or not (keys or state or self.policy.stores_vote())
         disks.may_be_older_copy = not new_disk
-        self.members.set_disk_epoch(self._load_disk_epoch(is_new_disk=new_disk))
+        self.members.set_disk_creation_epoch(self._load_disk_creation_epoch(is_new_disk=new_disk))
         if state is not None:
             self.members.restore_members(state.claims)
         self.identity.load_or_create(event, self._records)
@@ -334,7 +334,7 @@ class Node:
             # If this node left before the restart, the saved ring excludes it and must be updated.
             self.placement.schedule_ring_rebuild()
             self.view_exchange.announce_restart()
-            self.transfers.restore(state.complete, state.unproven)
+            self.transfers.resume_after_restart(state.complete, state.unproven)
             if state.drained:
                 self.drain.begin(leaving=False)
         if drained or (
@@ -353,7 +353,7 @@ class Node:
             self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
 
-    def _load_disk_epoch(self, *, is_new_disk: bool) -> int:
+    def _load_disk_creation_epoch(self, *, is_new_disk: bool) -> int:
         """Return when this disk was first used, as the boot epoch of that run. Return 0 if an
         earlier release created the disk.
         """
@@ -364,7 +364,7 @@ class Node:
         self._out.persist((PutMeta(DISK_EPOCH_KEY, b"%d" % disk_epoch),))
         return disk_epoch
 
-    def _on_dns_changed(self, event: NamesChanged) -> None:
+    def _on_dns_changed(self, event: DnsChanged) -> None:
         self.members.announce_addresses(event.gossip, event.http_address)
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self._may_join_any_cluster())
 
@@ -394,7 +394,7 @@ class Node:
         return state
 
     def _save_state(self) -> None:
-        claim_to_persist = self.members.replaced.claim_to_persist
+        claim_to_persist = self.members.replaced.member_record_to_persist
         claims = tuple(
             claim_to_persist(c) for n, c in sorted(self.members.claims.items()) if n != self.name
         )
@@ -453,7 +453,7 @@ class Node:
 
     # --- requests -----------------------------------------------------------------------------
 
-    def _on_request(self, event: Requested) -> None:
+    def _on_request(self, event: RequestReceived) -> None:
         match event.request:
             case GetRequest() | PutRequest() | DeleteRequest() | UpdateRequest() as request:
                 self.coordinator.handle_request(ReplyTo(event.id), request)
@@ -477,7 +477,7 @@ class Node:
                 self.rooms.handle_request(event.id, request)
             case WorkerReport() as report:
                 self.rooms.on_worker_report(event.id, report)
-            case FlowCommand() | FlowStop() | FlowQuery() as request:
+            case StartPipelineCommand() | StopPipelineCommand() | PipelinesQuery() as request:
                 self._out.reply(event.id, self.flows.handle_request(request))
             case request:
                 self.topics.handle_request(event.id, request)
@@ -521,7 +521,7 @@ class Node:
         if timer_lag_us > self.config.membership.stall_us:
             self._out.emit(StallNoticed(timer_lag_us))
         if timer_lag_us > self.config.rooms.doubt_us:
-            self.rooms.on_process_paused()
+            self.rooms.on_node_pause_detected()
         self.prober.tick()
 
     def _on_metrics_timer(self, _timer: TimerKey, _timer_lag_us: int) -> None:
@@ -549,7 +549,7 @@ class Node:
             "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
             "ring": lambda _timer, _late: self._on_membership_stable(),
-            "nack": lambda timer, _late: self.prober.on_proxy_ping_timeout(int(timer[1])),
+            "nack": lambda timer, _late: self.prober.on_indirect_ping_timeout(int(timer[1])),
             "reap": lambda _timer, _late: self.reaper.tick(),
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),
             "reconnect": lambda _timer, _late: self.view_exchange.reconnect(),

@@ -89,7 +89,7 @@ class Outbox:
         self.now = now
         self._cause = ()
 
-    def _next_hlc(self) -> int:
+    def _next_hlc_timestamp(self) -> int:
         hlc = self._hlc + 1
         if hlc < self.now:
             hlc = self.now
@@ -98,7 +98,7 @@ class Outbox:
 
     # --- facts -------------------------------------------------------------------------------
 
-    def swap_causes(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
+    def swap_causing_fact_ids(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
         """Set the causes that are attached by default to the events emitted for the current input.
         Return the previous causes.
 
@@ -109,7 +109,7 @@ class Outbox:
         return previous
 
     @property
-    def current_causes(self) -> tuple[FactId, ...]:
+    def causing_fact_ids(self) -> tuple[FactId, ...]:
         return self._cause
 
     @property
@@ -123,7 +123,9 @@ class Outbox:
         self._seq += 1
         if causes is None:
             causes = self._cause
-        fact = Fact(self.name, self.epoch, self._seq, self.now, self._next_hlc(), payload, causes)
+        fact = Fact(
+            self.name, self.epoch, self._seq, self.now, self._next_hlc_timestamp(), payload, causes
+        )
         self.effects.append(Emit(fact))
         return fact
 
@@ -133,7 +135,7 @@ class Outbox:
         The event reuses the latest sequence number, so that the numbers of the published events
         have no gaps.
         """
-        return Fact(self.name, self.epoch, self._seq, self.now, self._next_hlc(), payload)
+        return Fact(self.name, self.epoch, self._seq, self.now, self._next_hlc_timestamp(), payload)
 
     # --- messages ----------------------------------------------------------------------------
 
@@ -155,7 +157,7 @@ class Outbox:
             fact = self.emit(MessageReceived(packet.sender, packet.epoch, packet.number, kind))
             self._cause = (fact.id,)
 
-    def may_trace(self, message_count: int = 1) -> bool:
+    def try_use_trace_budget(self, message_count: int = 1) -> bool:
         """Return whether the rate limit for tracing allows `message_count` more messages. If so, count them
         against the limit.
         """
@@ -191,7 +193,7 @@ class Outbox:
         sent[kind] = sent.get(kind, 0) + 1
         number = self._number = self._number + 1
         if traced is None:
-            traced = self.may_trace()
+            traced = self.try_use_trace_budget()
         fact_ids: tuple[FactId, ...] = ()
         if traced:
             key_label = format_key(key) if key else ""
@@ -201,7 +203,9 @@ class Outbox:
         if piggyback_bytes:
             included = {claim.name for claim in claims}
             claims += tuple(c for c in self.piggyback(piggyback_bytes) if c.name not in included)
-        hlc = self._hlc + 1  # This inlines `_next_hlc`, because it runs for every message.
+        hlc = (
+            self._hlc + 1
+        )  # This inlines `_next_hlc_timestamp`, because it runs for every message.
         if hlc < self.now:
             hlc = self.now
         self._hlc = hlc

@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from cluster.config import SECOND, Config
 from cluster.effects import Records
 from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
-from cluster.inputs import Persisted, PersistRefused, ProcessMeasured, Rejected
+from cluster.inputs import PacketRejected, Persisted, PersistRefused, ProcessMeasured
 from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
@@ -51,7 +51,7 @@ class ReportSources(Struct, frozen=True):
     topics: Topics
 
 
-class NodeReport(Struct):
+class NodeStatusReporter(Struct):
     """A node's running totals, from which it builds snapshots and metrics reports."""
 
     out: Outbox
@@ -92,7 +92,7 @@ class NodeReport(Struct):
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
 
-    def count_dropped_packet(self, event: Rejected) -> None:
+    def count_dropped_packet(self, event: PacketRejected) -> None:
         """Count a dropped packet. Only the first few drops in each metrics interval are also
         reported as events.
         """

@@ -19,7 +19,7 @@ from cluster.errors import ErrorText
 from talk.deck.model import Deck, Slide
 from talk.stage.backend import TalkBackend
 from talk.stage.claims import ClaimResult
-from talk.stage.director import CueRun
+from talk.stage.director import CueProgress
 from talk.stage.performance import RunningTalk, TalkListener
 
 STEP_US: Final = 50 * MS
@@ -44,7 +44,7 @@ class SlideReport(Struct, frozen=True):
 
     slide: Slide
     results: tuple[ClaimResult, ...]
-    runs: tuple[CueRun, ...]
+    runs: tuple[CueProgress, ...]
     took_us: int
     blocked_on: str = ""
     """Description of what the slide was waiting for when it timed out. Empty if the slide finished.
@@ -56,7 +56,7 @@ class SlideReport(Struct, frozen=True):
         return tuple(j for j in self.results if j.state != "held")
 
     @property
-    def late_cues(self) -> tuple[CueRun, ...]:
+    def late_cues(self) -> tuple[CueProgress, ...]:
         """The cues that finished late or didn't finish."""
         return tuple(r for r in self.runs if r.state != "done" or r.late_by > 0)
 
@@ -186,14 +186,14 @@ async def _run_slide(performance: RunningTalk, on_step: Callable[[RunningTalk], 
         waiting_for = director.wait_reason()
         if waiting_for not in ("key", "end") or _has_pending_deadline(performance):
             idle_us = 0
-        elif _has_more_steps(performance):
+        elif _slide_has_more_steps(performance):
             idle_us = 0
             on_step(performance)
             performance.step_forward()
             assert director.place == index, "revealing the next step must not change the slide"
             continue
         elif (
-            not _has_pending_condition(performance)
+            not _slide_awaits_condition(performance)
             or idle_us >= CONDITION_WAIT_US
             or stalled_steps > STALLED_STEPS_MAX
         ):
@@ -218,7 +218,7 @@ def _has_pending_deadline(performance: RunningTalk) -> bool:
     )
 
 
-def _has_more_steps(performance: RunningTalk) -> bool:
+def _slide_has_more_steps(performance: RunningTalk) -> bool:
     """Return whether the next key press would continue the current slide instead of leaving it."""
     director = performance.director
     return director.step < director.slide.steps or any(
@@ -227,7 +227,7 @@ def _has_more_steps(performance: RunningTalk) -> bool:
     )
 
 
-def _has_pending_condition(performance: RunningTalk) -> bool:
+def _slide_awaits_condition(performance: RunningTalk) -> bool:
     """Return whether the current slide is still waiting for a condition.
 
     This is the case if a scripted cue hasn't started because its `at` condition isn't true yet, or

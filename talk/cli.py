@@ -59,13 +59,13 @@ def is_notes_url(args: argparse.Namespace) -> bool:
 
 def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
     """Open the presenter view of a running talk in this terminal."""
-    from talk.presenter.server import NotesError
+    from talk.presenter.server import PresenterViewError
     from talk.presenter.terminal.app import PresenterApp
     from talk.presenter.terminal.connection import connection_from_url
 
     try:
         connection = connection_from_url(args.notes)
-    except NotesError as error:
+    except PresenterViewError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     if not sys.stdout.isatty():
         raise CommandError(
@@ -80,8 +80,10 @@ def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
     return code or EXIT_OK
 
 
-async def serve_notes(app: StageApp, args: argparse.Namespace) -> PresenterViewServer | None:
-    from talk.presenter.server import NotesError, PresenterViewServer
+async def serve_presenter_view(
+    app: StageApp, args: argparse.Namespace
+) -> PresenterViewServer | None:
+    from talk.presenter.server import PresenterViewError, PresenterViewServer
     from talk.rehearsal import TimingError, load_timings
 
     if args.notes is None:
@@ -92,7 +94,7 @@ async def serve_notes(app: StageApp, args: argparse.Namespace) -> PresenterViewS
             app.performance, app, load_timings(app.performance.deck), stage=app
         )
         await notes.start(host, int(args.notes))
-    except (NotesError, TimingError) as error:
+    except (PresenterViewError, TimingError) as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     app.on_tick.append(notes.update_timers)
     warning = "" if host == LOOPBACK else " Anyone with this URL can control the talk."
@@ -292,7 +294,7 @@ def run_talk_command(args: argparse.Namespace) -> ExitStatus:
     from talk import cli_files, elixir_project
 
     if args.words:
-        return cli_files.print_keywords()
+        return cli_files.print_deck_syntax_reference()
     if args.save_elixir is not None:
         return elixir_project.copy_project_to(args.save_elixir)
     if args.lint:
@@ -407,9 +409,9 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     cli_files.attach_fallback_recording(deck, performance)
     app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
     exit_on_signal(app.shut_down_and_exit)
-    notes = await serve_notes(app, args)
+    notes = await serve_presenter_view(app, args)
     if args.rehearse is None:  # A recording belongs to one version of the deck.
-        reloader = cli_files.reload_when_saved(app)
+        reloader = cli_files.reload_deck_on_save(app)
         reloader.on_reload += [notes.reload_deck] if notes is not None else []
     audience_page = None
     with ExitStack() as cleanup:
@@ -543,7 +545,7 @@ def run_overlay_command(args: argparse.Namespace) -> ExitStatus:
 async def _play_overlay_animation(args: argparse.Namespace) -> ExitStatus:
     import os
 
-    from talk.pictures.animations import AnimationError, simulate_overlay
+    from talk.pictures.animations import AnimationError, simulate_overlay_broadcasts
     from tui.draw.themes import initial_appearance
     from tui.terminal import is_ansi_terminal
 
@@ -551,10 +553,12 @@ async def _play_overlay_animation(args: argparse.Namespace) -> ExitStatus:
         raise CommandError("the overlay command requires an interactive terminal", EXIT_USAGE)
     warn("Simulating 1,000 peers; this takes a few seconds...")
     try:
-        film = await simulate_overlay(args.seed)
+        film = await simulate_overlay_broadcasts(args.seed)
     except AnimationError as error:
         raise CommandError(str(error), EXIT_FAILURE) from error
-    from talk.stage.app import OverlayApp
+    from talk.stage.app import BroadcastPlayerApp
 
-    await OverlayApp(film, initial_appearance(appearance_from_args(args), os.environ)).run_async()
+    await BroadcastPlayerApp(
+        film, initial_appearance(appearance_from_args(args), os.environ)
+    ).run_async()
     return EXIT_OK

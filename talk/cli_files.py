@@ -126,7 +126,7 @@ EXIT_INVALID_DECK: Final = 3
 """Exit status for a deck that contains an error."""
 
 
-def print_keywords() -> ExitStatus:
+def print_deck_syntax_reference() -> ExitStatus:
     """Print the keyword reference of the deck format, and return the exit status."""
     from cluster.experiments.pairs.model import PAIRS
     from talk.deck.vocabulary import keyword_reference_lines
@@ -187,7 +187,7 @@ def lint_deck_file(path: Path) -> ExitStatus:
     return EXIT_FAILURE if warnings else EXIT_OK
 
 
-def reload_when_saved(app: StageApp) -> DeckReloader:
+def reload_deck_on_save(app: StageApp) -> DeckReloader:
     """Make the stage reload its deck whenever one of the deck's files is saved."""
     from cluster.experiments.pairs.model import PAIRS
     from talk.deck.parser import open_deck

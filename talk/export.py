@@ -41,7 +41,7 @@ from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.report import summary_line
 from talk.stage.claims import format_condition, format_measurement, status_symbol
-from talk.stage.painting import StageScene, paint_slide
+from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
 from tui.cli.output import say
 from tui.draw.frame import Frame
@@ -93,11 +93,11 @@ class ScreenshotCollector:
         self._palette: Palette = palette
         self._zone_us = utc_offset_us
         self._seed = seed
-        self._scenes: list[tuple[int, StageScene]] = []
+        self._scenes: list[tuple[int, SlideScene]] = []
         self._clock = _TalkClock()
 
     def __call__(self, performance: RunningTalk) -> None:
-        stage = capture_stage_scene(
+        stage = capture_slide_scene(
             performance,
             utc_offset_us=self._zone_us,
             elapsed_s=self._clock.elapsed_seconds(performance),
@@ -124,7 +124,7 @@ class ScreenshotCollector:
             shots.append(Screenshot(index, stage.step, images, stage.caption))
         return shots
 
-    def _animation_scenes(self, stage: StageScene) -> Iterator[StageScene]:
+    def _animation_scenes(self, stage: SlideScene) -> Iterator[SlideScene]:
         live = stage.live
         length = self._animation_length_us(live) if live is not None else 0
         for number in range(1, FRAMES + 1) if length else (FRAMES,):
@@ -155,7 +155,7 @@ class ScreenshotCollector:
         return QUIZ_US
 
 
-def _diagram_only_scene(stage: StageScene) -> StageScene:
+def _diagram_only_scene(stage: SlideScene) -> SlideScene:
     """Remove the parts of a scene that the handout shows as text."""
     draws_claims = stage.live is not None and stage.live.kind == "bars"
     claims = stage.slide.claims if draws_claims else ()
@@ -190,34 +190,34 @@ class _TalkClock:
         self._slide_us = 0
         self._visit = 0
 
-    def elapsed_seconds(self, performance: RunningTalk) -> int:
+    def elapsed_seconds(self, talk: RunningTalk) -> int:
         """Return the talk's elapsed time in seconds, counted from the start of the second slide.
 
         The caller must call this method at every step of the talk.
         """
-        director = performance.director
+        director = talk.director
         if director.visit != self._visit:
             self._before_us, self._visit = self._before_us + self._slide_us, director.visit
-        slide_us = performance.backend.now - director.entered if director.place > 0 else 0
+        slide_us = talk.backend.now - director.entered if director.place > 0 else 0
         self._slide_us = max(0, slide_us)
         return (self._before_us + self._slide_us) // 1_000_000
 
 
-def capture_stage_scene(
-    performance: RunningTalk, *, utc_offset_us: int = 0, elapsed_s: int = 0
-) -> StageScene:
+def capture_slide_scene(
+    talk: RunningTalk, *, utc_offset_us: int = 0, elapsed_s: int = 0
+) -> SlideScene:
     """Return a snapshot of the performance for rendering."""
-    view, now = performance.displayed_view_and_time
+    view, now = talk.displayed_view_and_time
     scene = Scene(
         view=view,
         now=now,
         can_inject_faults=False,
-        frozen=performance.director.frozen,
+        frozen=talk.director.frozen,
         motion=False,
         zone_us=utc_offset_us,
         source=ON_STAGE,
     )
-    return performance.build_stage_scene(scene, elapsed_s)
+    return talk.build_slide_scene(scene, elapsed_s)
 
 
 # --- the HTML page ---------------------------------------------------------------------------------
@@ -250,7 +250,7 @@ def page(
     if report.claims:
         summary = escape(f"{summary_line(report)}, seed {seed}")
         introduction += f'<p class="run">Measured when this page was exported: {summary}.</p>'
-    sections = [_section_html(slide, shots, with_notes=with_notes) for slide in slides]
+    sections = [_slide_section_html(slide, shots, with_notes=with_notes) for slide in slides]
     return f"""\
 <!doctype html>
 <html lang="en">
@@ -301,7 +301,9 @@ def _table_of_contents_html(slides: Sequence[Slide]) -> str:
     return f'<nav id="contents"><h2>Contents</h2>{contents}</nav>\n' if slides else ""
 
 
-def _section_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
+def _slide_section_html(
+    report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool
+) -> str:
     slide = report.slide
     anchor, heading = f"slide-{slide.number}", _slide_heading(slide)
     part = f'<p class="part">{escape(slide.part)}</p>' if slide.part else ""

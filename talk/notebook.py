@@ -110,7 +110,7 @@ def _slide_markdown_parts(
 ) -> Iterator[str]:
     slide = with_heading_as_title(report.slide)
     yield f"## {slide.title or f'Slide {slide.number}'}"
-    yield _escape(slide.subtitle)
+    yield _escape_markdown(slide.subtitle)
     items: list[str] = []
     for block in slide.blocks:
         if block.kind in ("item", "number"):
@@ -130,7 +130,7 @@ def _slide_markdown_parts(
 
 def _format_block(block: Block) -> str:
     links = iter(block.links)
-    lines = [_format_line(runs, links) for runs in block.lines]
+    lines = [_line_to_markdown(runs, links) for runs in block.lines]
     match block.kind:
         case "code":
             text = "\n".join("".join(part for part, _ in runs) for runs in block.lines)
@@ -149,23 +149,23 @@ def _format_block(block: Block) -> str:
 
 def _format_list_item(block: Block) -> str:
     mark = f"{block.number}." if block.kind == "number" else "*"
-    text = _format_line(join_lines(block.lines), iter(block.links))
+    text = _line_to_markdown(join_lines(block.lines), iter(block.links))
     return f"{'  ' * block.depth}{mark} {text}"
 
 
-def _format_line(runs: Sequence[StyledRun], links: Iterator[str]) -> str:
+def _line_to_markdown(runs: Sequence[StyledRun], urls: Iterator[str]) -> str:
     """Convert styled text to Markdown. Each run with the style `link` consumes one URL."""
     parts: list[str] = []
     for text, style in runs:
-        if style == "link" and (url := next(links, "")):
-            parts.append(f"[{_escape(text)}](<{url}>)")
+        if style == "link" and (url := next(urls, "")):
+            parts.append(f"[{_escape_markdown(text)}](<{url}>)")
         else:
             mark = _STYLED.get(style, "")
-            parts.append(f"{mark}{text if style == 'code' else _escape(text)}{mark}")
+            parts.append(f"{mark}{text if style == 'code' else _escape_markdown(text)}{mark}")
     return "".join(parts)
 
 
-def _escape(text: str) -> str:
+def _escape_markdown(text: str) -> str:
     """Escape the characters that Markdown would interpret as markup."""
     return _SPECIAL.sub(lambda match: f"\\{match[0]}", text)
 
@@ -173,7 +173,7 @@ def _escape(text: str) -> str:
 def _format_table(rows: Sequence[Sequence[str]]) -> str:
     if not rows:
         return ""
-    cells = [[_escape(cell).replace("\\|", BAR) or " " for cell in row] for row in rows]
+    cells = [[_escape_markdown(cell).replace("\\|", BAR) or " " for cell in row] for row in rows]
     head, *body = [f"| {' | '.join(row)} |" for row in cells]
     return "\n".join([head, "|" + " --- |" * len(rows[0]), *body])
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.effects import Persist, PutRecord
 from cluster.inbox import MESSAGE_HANDLERS
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import Compound, Message, ReplicaWrite
 from cluster.store.ring import partition_of
 from cluster.values.members import Address
@@ -30,7 +30,9 @@ def test_writes_in_one_packet_are_applied_in_order() -> None:
     writes = tuple(ReplicaWrite(n, partition, KEY, v) for n, v in enumerate((one, other), 1))
     sent = next(packet for sender, _, packet in reversed(world.sent) if sender == "n2")
     packet = replace(sent, traced=False, body=Compound(writes), claims=())
-    effects = world.node("n1").handle(Received(packet, Address("10.0.0.2:7000"), 1), world.now)
+    effects = world.node("n1").handle(
+        PacketReceived(packet, Address("10.0.0.2:7000"), 1), world.now
+    )
     stored = [write for e in effects if isinstance(e, Persist) for write in e.writes]
     held = [write.record.versions for write in stored if isinstance(write, PutRecord)]
     assert held == [one, merge(one, other)]

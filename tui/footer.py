@@ -21,7 +21,7 @@ from tui.keys import (
 from tui.names import Action, ScreenName
 from tui.scene import Scene
 from tui.status.state.system import engine_info, reports_metric
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 
 class FooterAction(NamedTuple):
@@ -100,7 +100,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     ]
 
 
-def _step_mode_actions(steps: StepView) -> list[FooterAction]:
+def _step_mode_actions(steps: StepModeView) -> list[FooterAction]:
     is_message = isinstance(steps.selected_item, StepMessage)
     offered: list[tuple[object, str, tuple[str, ...], Action]] = [
         (steps.selected_item, "enter", ("deliver",) if is_message else ("fire",), "node"),

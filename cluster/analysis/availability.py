@@ -97,7 +97,7 @@ class AvailabilityTracker:
             self.longest = self.longest_outage(op.ended, pending_since_us)
             self._served_at, self._waiting_since = op.ended, None
 
-    def buckets(self) -> tuple[OutcomeCounts, ...]:
+    def counts_per_time_bucket(self) -> tuple[OutcomeCounts, ...]:
         """Return the retained time buckets, oldest first and without gaps."""
         return tuple(self._buckets)
 

@@ -112,14 +112,14 @@ def build_jepsen_history(intervals: Iterable[OpInterval]) -> list[JepsenOp]:
                 heappush(busy, (max(span.invoked, span.ended), process))
     rows.sort(key=lambda row: row[:3])
     return [
-        JepsenOp(index, process, span.end, span.f, _completion_value(span), at, span.key)
+        JepsenOp(index, process, span.end, span.f, _jepsen_result_value(span), at, span.key)
         if is_end
         else JepsenOp(index, process, "invoke", span.f, span.argument, at, span.key)
         for index, (at, is_end, _, process, span) in enumerate(rows)
     ]
 
 
-def _completion_value(interval: OpInterval) -> object:
+def _jepsen_result_value(interval: OpInterval) -> object:
     return interval.result if interval.f == "read" and interval.end == "ok" else interval.argument
 
 
@@ -164,7 +164,7 @@ def export_elle_files(history: list[JepsenOp]) -> list[ElleFile]:
     files: list[ElleFile] = []
     registers = [key for key in keys if functions[key] <= {"write", "read", "delete"}]
     if any("write" in functions[key] for key in registers):
-        files.append(export_registers([op for op in history if op.key in set(registers)]))
+        files.append(export_registers_to_elle([op for op in history if op.key in set(registers)]))
     for key in keys:
         ops = [op for op in history if op.key == key]
         values = [op.value for op in ops if op.f == "read" and op.kind == "ok"]
@@ -177,7 +177,7 @@ def export_elle_files(history: list[JepsenOp]) -> list[ElleFile]:
     return files
 
 
-def export_registers(history: list[JepsenOp]) -> ElleFile:
+def export_registers_to_elle(history: list[JepsenOp]) -> ElleFile:
     """Export register operations for the `rw-register` model, with one transaction per read or
     write.
     """
@@ -295,7 +295,7 @@ def _message_id(fact: Fact) -> MessageId:
 
 
 def _in_causal_order(
-    facts_by_node: dict[str, deque[Fact]], unsent: set[MessageId]
+    facts_by_node: dict[str, deque[Fact]], pending_sends: set[MessageId]
 ) -> Iterable[Fact]:
     """Yield the events of all nodes in causal order. Each node's events keep their order, and a
     message is always sent before it is received.
@@ -305,7 +305,9 @@ def _in_causal_order(
     """
     while facts_by_node:
         ready = [
-            node for node, row in facts_by_node.items() if not _is_receipt_of_unsent(row[0], unsent)
+            node
+            for node, row in facts_by_node.items()
+            if not _is_receive_before_send(row[0], pending_sends)
         ]
         # If the facts are contradictory (a message is received before it is sent), continue anyway.
         node = min(ready or facts_by_node, key=lambda node: (facts_by_node[node][0].at, node))
@@ -313,12 +315,12 @@ def _in_causal_order(
         if not facts_by_node[node]:
             del facts_by_node[node]
         if _is_send_event(fact):
-            unsent.discard(_message_id(fact))
+            pending_sends.discard(_message_id(fact))
         yield fact
 
 
-def _is_receipt_of_unsent(fact: Fact, unsent: set[MessageId]) -> bool:
-    return isinstance(fact.payload, MessageReceived) and _message_id(fact) in unsent
+def _is_receive_before_send(fact: Fact, pending_sends: set[MessageId]) -> bool:
+    return isinstance(fact.payload, MessageReceived) and _message_id(fact) in pending_sends
 
 
 def _describe_event(fact: Fact) -> str:

@@ -71,7 +71,7 @@ class ClientOperation(Struct):
         """Whether the operation might have taken effect."""
         return self.outcome != "failed"
 
-    def as_base_operation(self) -> ClientOperation:
+    def without_subclass_fields(self) -> ClientOperation:
         """Return a copy of the operation as a plain `ClientOperation`, for storage or transmission.
         Any fields that a subclass added are omitted.
         """
@@ -156,7 +156,7 @@ class OperationLog(Generic[OperationT]):
         """Return the operation that wrote `value` to `key`, or None if there is none."""
         return self._writers.get((key, value))
 
-    def find_write_numbers(
+    def find_write_ids(
         self, key: str, values: Iterable[str], *, saw_tombstone: bool = False
     ) -> tuple[int, ...]:
         """Return the operation numbers of the writes that produced `values`, which a client has

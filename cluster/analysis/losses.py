@@ -69,7 +69,7 @@ class UnexplainedValue(Struct, frozen=True):
     code: UnexplainedCode = ""
 
 
-_CoveredWrites = int
+_SeenOrSuperseded = int
 """The set of writes that some observed values account for. `KeyHistory` calls it a horizon."""
 
 
@@ -78,7 +78,7 @@ class KeyHistory:
     values.
 
     A *horizon* is the set of writes that some observed values account for. It is encoded as an
-    integer whose meaning is defined by `_LastWriteWins` or `_Siblings`.
+    integer whose meaning is defined by `_LwwLossChecker` or `_SiblingLossChecker`.
     """
 
     def __init__(
@@ -98,14 +98,16 @@ class KeyHistory:
         deletes = [op for op in self.writes if op.kind == "delete" and op.may_have_applied]
         self._deletes_at = [op.invoked for op in deletes]
         self._resolution = (
-            _Siblings(self.writes, deletes) if keeps_siblings else _LastWriteWins(deletes)
+            _SiblingLossChecker(self.writes, deletes)
+            if keeps_siblings
+            else _LwwLossChecker(deletes)
         )
 
     def find_lost_writes(self, final_values: Sequence[str]) -> list[LostWrite]:
         """Return the acknowledged writes to this key that were lost. `final_values` contains the key's
         values at the end of the run.
         """
-        horizon = self._covered_writes(final_values, NEVER)
+        horizon = self._writes_reflected_in(final_values, NEVER)
         lost = self._resolution.lost_writes(self.acknowledged, horizon)
         return [LostWrite(op, tuple(final_values)) for op in lost]
 
@@ -119,13 +121,13 @@ class KeyHistory:
                 self._resolution.record_acknowledged(acknowledged[applied])
                 applied += 1
             missed = self._resolution.find_missed_write(
-                self._covered_writes(read.read_values, read.ended)
+                self._writes_reflected_in(read.read_values, read.ended)
             )
             if missed is not None:
                 stale_reads.append(StaleRead(read, missed))
         return stale_reads
 
-    def unexplained_values(self, final_values: Sequence[str] | None) -> list[UnexplainedValue]:
+    def find_phantom_values(self, final_values: Sequence[str] | None) -> list[UnexplainedValue]:
         """Return the values that no write could have produced. Check the results of all reads and
         the final values in `final_values`.
         """
@@ -133,16 +135,16 @@ class KeyHistory:
             UnexplainedValue(read.key, value, read, _UNEXPLAINED_TEXT[code], code)
             for read in self.reads
             for value in read.read_values
-            if (code := self._classify_value(value, read.ended))
+            if (code := self._phantom_value_reason(value, read.ended))
         ]
         unexplained += [
             UnexplainedValue(self.key, value, None, _UNEXPLAINED_TEXT[code], code)
             for value in final_values or ()
-            if (code := self._classify_value(value, NEVER))
+            if (code := self._phantom_value_reason(value, NEVER))
         ]
         return unexplained
 
-    def _classify_value(self, value: str, read_at: TimeUs) -> UnexplainedCode:
+    def _phantom_value_reason(self, value: str, read_at: TimeUs) -> UnexplainedCode:
         indexes = self._indexes.get(value)
         if indexes is None:
             return "never-written" if self._complete else ""
@@ -153,11 +155,13 @@ class KeyHistory:
             return "written-later"
         return ""
 
-    def _covered_writes(self, values: Sequence[str], read_at: TimeUs) -> _CoveredWrites:
+    def _writes_reflected_in(
+        self, read_values: Sequence[str], read_at: TimeUs
+    ) -> _SeenOrSuperseded:
         resolution = self._resolution
         deletes = bisect_right(self._deletes_at, read_at)
-        horizon = resolution.covered_by_deletes(deletes, has_value=bool(values))
-        for value in values:
+        horizon = resolution.covered_by_deletes(deletes, has_value=bool(read_values))
+        for value in read_values:
             indexes = self._indexes.get(value, ())
             if not indexes and not self._complete:
                 horizon = resolution.union(horizon, resolution.all)
@@ -168,7 +172,7 @@ class KeyHistory:
         return horizon
 
 
-class _LastWriteWins:
+class _LwwLossChecker:
     """Rules for detecting lost writes and stale reads in a store in which the last write wins.
 
     Here, a horizon is the time by which the observed values are known to have been written. A write
@@ -183,17 +187,17 @@ class _LastWriteWins:
         """Element n is the horizon of the first n deletes."""
         self._latest: ClientOperation | None = None
 
-    def covered_by_deletes(self, count: int, *, has_value: bool) -> _CoveredWrites:
+    def covered_by_deletes(self, count: int, *, has_value: bool) -> _SeenOrSuperseded:
         return self.nothing if has_value else self._deletes[count]
 
-    def covered_by_write(self, index: int, write: ClientOperation) -> _CoveredWrites:  # noqa: ARG002
+    def covered_by_write(self, index: int, write: ClientOperation) -> _SeenOrSuperseded:  # noqa: ARG002
         return write.applied_no_later_than
 
-    def union(self, a: _CoveredWrites, b: _CoveredWrites) -> _CoveredWrites:
+    def union(self, a: _SeenOrSuperseded, b: _SeenOrSuperseded) -> _SeenOrSuperseded:
         return max(a, b)
 
     def lost_writes(
-        self, acknowledged: list[ClientOperation], covered: _CoveredWrites
+        self, acknowledged: list[ClientOperation], covered: _SeenOrSuperseded
     ) -> list[ClientOperation]:
         replaced = max((op.invoked for op in acknowledged), default=-1)
         return [op for op in acknowledged if op.invoked > covered and op.ended >= replaced]
@@ -205,12 +209,12 @@ class _LastWriteWins:
         if self._latest is None or write.invoked > self._latest.invoked:
             self._latest = write
 
-    def find_missed_write(self, covered: _CoveredWrites) -> ClientOperation | None:
+    def find_missed_write(self, covered: _SeenOrSuperseded) -> ClientOperation | None:
         latest = self._latest
         return latest if latest is not None and latest.invoked > covered else None
 
 
-class _Siblings:
+class _SiblingLossChecker:
     """Rules for detecting lost writes and stale reads in a store that keeps concurrent writes as
     siblings.
 
@@ -235,17 +239,17 @@ class _Siblings:
             self._deletes.append(self._deletes[-1] | self._closures[self._indexes[op.number]])
         self._promised = 0
 
-    def covered_by_deletes(self, count: int, *, has_value: bool) -> _CoveredWrites:  # noqa: ARG002
+    def covered_by_deletes(self, count: int, *, has_value: bool) -> _SeenOrSuperseded:  # noqa: ARG002
         return self._deletes[count]
 
-    def covered_by_write(self, index: int, write: ClientOperation) -> _CoveredWrites:  # noqa: ARG002
+    def covered_by_write(self, index: int, write: ClientOperation) -> _SeenOrSuperseded:  # noqa: ARG002
         return self._closures[index]
 
-    def union(self, a: _CoveredWrites, b: _CoveredWrites) -> _CoveredWrites:
+    def union(self, a: _SeenOrSuperseded, b: _SeenOrSuperseded) -> _SeenOrSuperseded:
         return a | b
 
     def lost_writes(
-        self, acknowledged: list[ClientOperation], covered: _CoveredWrites
+        self, acknowledged: list[ClientOperation], covered: _SeenOrSuperseded
     ) -> list[ClientOperation]:
         replaced = 0
         for op in acknowledged:
@@ -265,7 +269,7 @@ class _Siblings:
         if write.kind == "write":
             self._promised |= 1 << self._indexes[write.number]
 
-    def find_missed_write(self, covered: _CoveredWrites) -> ClientOperation | None:
+    def find_missed_write(self, covered: _SeenOrSuperseded) -> ClientOperation | None:
         missing = self._promised & ~covered
         return self._writes[missing.bit_length() - 1] if missing else None
 

@@ -87,16 +87,16 @@ def update_master_spans(spans: MasterSpans, fact: Fact, resumed_term: int | None
             return spans
 
 
-def find_open_span(spans: MasterSpans, node: NodeId) -> MasterSpan | None:
+def find_current_master_span(spans: MasterSpans, node: NodeId) -> MasterSpan | None:
     return next((span for span in reversed(spans) if span.node == node and not span.ended), None)
 
 
 def _begin_span(spans: MasterSpans, node: NodeId, term: int, at: TimeUs) -> MasterSpans:
-    return spans if find_open_span(spans, node) else (*spans, MasterSpan(node, term, at))
+    return spans if find_current_master_span(spans, node) else (*spans, MasterSpan(node, term, at))
 
 
 def _end_span(spans: MasterSpans, node: NodeId, at: TimeUs) -> MasterSpans:
-    span = find_open_span(spans, node)
+    span = find_current_master_span(spans, node)
     if span is None:
         return spans
     closed = replace(span, ended=max(at, span.began))
@@ -128,7 +128,7 @@ class MasterHistory:
         subject = payload.subject if isinstance(payload, ProcessObserved) else fact.node
         resumes_in = self._paused.pop(subject, None)
         if isinstance(payload, ProcessObserved) and payload.state == "paused":
-            span = find_open_span(self.spans, subject)
+            span = find_current_master_span(self.spans, subject)
             term = span.term if span is not None else resumes_in
             if term is not None:
                 self._paused[subject] = term
@@ -137,7 +137,7 @@ class MasterHistory:
         )
 
 
-def clip_spans(spans: MasterSpans, since: TimeUs, until: TimeUs) -> MasterSpans:
+def clip_spans_to_interval(spans: MasterSpans, since: TimeUs, until: TimeUs) -> MasterSpans:
     """Clip the periods in which nodes were master to the interval from `since` to `until`.
 
     Times are shifted so that `since` becomes 1. Time 0 is avoided because it marks a period that
@@ -151,7 +151,7 @@ def clip_spans(spans: MasterSpans, since: TimeUs, until: TimeUs) -> MasterSpans:
     return tuple(sorted(clipped, key=lambda span: (span.began, span.node)))
 
 
-def dual_master_us(spans: Iterable[MasterSpan], until: TimeUs) -> int:
+def split_brain_duration_us(spans: Iterable[MasterSpan], until: TimeUs) -> int:
     """Return the total number of microseconds in which at least two nodes were master. Open spans
     end at `until`.
     """

@@ -18,7 +18,7 @@ from cluster.analysis.losses import (
     UnexplainedValue,
     count_lost_increments,
 )
-from cluster.analysis.masters import dual_master_us, terms_with_several_masters
+from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.values.members import NodeId
 
 
@@ -125,12 +125,12 @@ def compute_run_metrics(
             waiting.popleft()
         availability.record_operation(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
-    writes = _check_writes(history)
+    writes = _find_write_anomalies(history)
     return RunMetrics(
         began=began,
         until=until,
         total=availability.total,
-        buckets=availability.buckets(),
+        buckets=availability.counts_per_time_bucket(),
         longest_outage=outage,
         acknowledged=writes.acknowledged,
         unread=writes.unread,
@@ -143,7 +143,7 @@ def compute_run_metrics(
         unexplained=tuple(writes.unexplained[: HISTORY_CHECK.examples_max]),
         counts_missing=writes.counts_missing,
         moved=count_replica_moves(history.owners_before, history.owners_after),
-        dual_master_us=dual_master_us(history.master_spans, until),
+        dual_master_us=split_brain_duration_us(history.master_spans, until),
         shared_terms=terms_with_several_masters(history.master_spans),
     )
 
@@ -158,7 +158,7 @@ class _WriteCheckResults(Struct):
     counts_missing: int = 0
 
 
-def _check_writes(history: RunHistory) -> _WriteCheckResults:
+def _find_write_anomalies(history: RunHistory) -> _WriteCheckResults:
     checks = _WriteCheckResults()
     for key, operations in group_by_key(history.operations).items():
         if any(op.kind not in ("write", "read", "delete") for op in operations):
@@ -176,5 +176,5 @@ def _check_writes(history: RunHistory) -> _WriteCheckResults:
         else:
             checks.lost += key_history.find_lost_writes(final)
         checks.stale += key_history.find_stale_reads()
-        checks.unexplained += key_history.unexplained_values(final)
+        checks.unexplained += key_history.find_phantom_values(final)
     return checks

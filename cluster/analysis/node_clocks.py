@@ -65,7 +65,7 @@ class NodeClocks:
         clock = self._clocks.get(node)
         if clock is None:
             clock = self._clocks[node] = _ClockOffsetEstimate(
-                significant_offset_us(sent_at, received_at), ahead, received_at
+                clock_skew_or_zero_us(sent_at, received_at), ahead, received_at
             )
             return clock.ahead_us or None
         clock.largest_us = max(clock.largest_us, ahead)
@@ -73,7 +73,7 @@ class NodeClocks:
         # delay persists.
         if ahead <= clock.ahead_us + OFFSET_MIN_US and received_at < clock.since + MEASURED_US:
             return None
-        offset = significant_offset_us(clock.largest_us, 0)
+        offset = clock_skew_or_zero_us(clock.largest_us, 0)
         clock.largest_us, clock.since = ahead, received_at
         if abs(offset - clock.ahead_us) <= OFFSET_MIN_US and (offset or not clock.ahead_us):
             return None
@@ -85,7 +85,7 @@ class NodeClocks:
         return clock.ahead_us if clock is not None else 0
 
 
-def significant_offset_us(sent_at: TimeUs, received_at: TimeUs) -> int:
+def clock_skew_or_zero_us(sent_at: TimeUs, received_at: TimeUs) -> int:
     """Return the offset `at - received_at` in microseconds, or 0 if it is too small to correct."""
     return sent_at - received_at if abs(sent_at - received_at) > OFFSET_MIN_US else 0
 

@@ -78,18 +78,18 @@ class NodeTotals(Struct):
             case _:
                 pass
 
-    def _add_metrics_report(self, pulse: PulseReported) -> None:
-        self.pulse = pulse
-        rates = pulse.rates
+    def _add_metrics_report(self, report: PulseReported) -> None:
+        self.pulse = report
+        rates = report.rates
         self.operations.update(put=rates.puts, get=rates.gets)
         self.failed += rates.failed
         for kind, times in (("put", rates.put_times), ("get", rates.get_times)):
             histogram = self.durations[kind]
             for bucket, count in times.items():
                 histogram[bucket] = histogram.get(bucket, 0) + count
-        self.sent.update(pulse.sent)
-        self.received.update(pulse.received)
-        self.dropped.update(pulse.dropped)
-        self.bytes_out += pulse.bytes_out
-        self.bytes_in += pulse.bytes_in
-        self.disk_bytes += pulse.disk_bytes
+        self.sent.update(report.sent)
+        self.received.update(report.received)
+        self.dropped.update(report.dropped)
+        self.bytes_out += report.bytes_out
+        self.bytes_in += report.bytes_in
+        self.disk_bytes += report.disk_bytes

@@ -80,8 +80,8 @@ class AccessTokens:
         self._reload()
         self._authorize(request, scope)
 
-    def close_stream_when_revoked(
-        self, feed: StreamProducer, request: HttpRequest, scope: TokenScope
+    def wrap_with_revocation_check(
+        self, stream: StreamProducer, request: HttpRequest, scope: TokenScope
     ) -> StreamProducer:
         """Wrap a WebSocket stream with a continuous authorization check. The stream ends as soon as
         the request's token no longer grants the scope `scope`.
@@ -90,7 +90,7 @@ class AccessTokens:
         async def stream_while_authorized(send: SendMessage) -> None:
             if not self._has_scope(request, scope):
                 return
-            task = asyncio.ensure_future(feed(send))
+            task = asyncio.ensure_future(stream(send))
             self._feeds[task] = request, scope
             if self._recheck is None:
                 self._schedule_reload()

@@ -30,7 +30,7 @@ earlier.
 WARNING_INTERVAL: Final = timedelta(days=1)
 
 
-class _RenewableContext(ssl.SSLContext):
+class _ReloadableSslContext(ssl.SSLContext):
     """A server context that hands each new connection to the context of the current certificate.
 
     OpenSSL keeps one certificate per key type in a context. A context that loaded a renewed certificate
@@ -55,7 +55,7 @@ class Certificate:
         self._failures = 0
         """Number of consecutive reloads that failed."""
         self._warned_at = datetime.min.replace(tzinfo=UTC)
-        self.context = _RenewableContext(ssl.PROTOCOL_TLS_SERVER)
+        self.context = _ReloadableSslContext(ssl.PROTOCOL_TLS_SERVER)
         self._load()
 
     def _load(self, password: str | None = None) -> None:

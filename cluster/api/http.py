@@ -301,7 +301,7 @@ def reject_partial_or_compressed(request: HttpRequest) -> None:
         raise HttpError(415, "bad header", detail, {"Accept-Encoding": "identity"})
 
 
-async def serve_without_etag(
+async def check_preconditions_and_serve(
     handler: Handler, api: ApiContext, path_parameter: Any, request: HttpRequest
 ) -> HttpResponse:
     """Serve a request for a resource that has no ETag. The handler is called only if the request's
@@ -372,9 +372,9 @@ class Route(Struct, frozen=True):
             usage = self.usage or f"{next(iter(self.methods))} {self.path}"
             allow = {"Allow": ", ".join(self.methods).replace("GET", "GET, HEAD")}
             raise HttpError(405, "method not allowed", usage, allow)
-        return handler if self.tagged else partial(serve_without_etag, handler)
+        return handler if self.tagged else partial(check_preconditions_and_serve, handler)
 
-    def path_prefix_and_suffix(self) -> tuple[str, str] | None:
+    def split_path_at_parameter(self) -> tuple[str, str] | None:
         """Return the parts of the path before and after its parameter, or None if it has no
         parameter.
         """

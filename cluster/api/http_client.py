@@ -99,7 +99,7 @@ class HttpApiError(Exception):
         self.status = status
 
 
-class NodeRequests:
+class BaseApiClient:
     """Base class with the requests of a node's HTTP API. Subclasses implement `send`."""
 
     def __init__(self, address: Address) -> None:
@@ -175,7 +175,7 @@ class NodeRequests:
         return _require_ok(await self.send("POST", path, body=msgspec.json.encode(body)))
 
 
-class HttpApiClient(NodeRequests):
+class HttpApiClient(BaseApiClient):
     """An asynchronous client for one node's HTTP API, which reuses its connections."""
 
     def __init__(
@@ -242,7 +242,7 @@ class HttpApiClient(NodeRequests):
 LOCAL_TIMEOUT_S: Final = 3.0
 
 
-class LocalApiClient(NodeRequests):
+class LocalApiClient(BaseApiClient):
     """A client for a local node that this process started. It opens a connection for each request,
     and ignores the credentials in the environment because they belong to another cluster.
     """

@@ -226,8 +226,8 @@ class FactWebSockets:
             self._count -= 1
 
 
-async def _try_send_next_batch(send: SendMessage, facts: FactReader) -> bool:
-    batch = await facts.read(FACTS_PER_MESSAGE_MAX)
+async def _try_send_next_batch(send: SendMessage, reader: FactReader) -> bool:
+    batch = await reader.read(FACTS_PER_MESSAGE_MAX)
     if batch:
         await send(_encode(batch))
     return bool(batch)

@@ -40,12 +40,12 @@ from cluster.api.http import (
     HttpResponse,
     Route,
     ServedNode,
+    check_preconditions_and_serve,
     json_response,
     not_modified_response,
     percent_decode,
     reject_partial_content,
     reject_partial_or_compressed,
-    serve_without_etag,
     submit_to_node,
 )
 from cluster.api.preconditions import CONDITION_HEADERS, RequestPreconditions
@@ -122,20 +122,20 @@ async def read_local_replica(node: ServedNode, key: bytes, request: HttpRequest)
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
-        describe_replica(response.replicas[0], response.primaries > 0, response.versions)
+        replica_to_json(response.replicas[0], response.primaries > 0, response.versions)
     )
 
 
-def describe_replica(node: NodeId, is_owner: bool, versions: Versions) -> ReplicaJson:
+def replica_to_json(node: NodeId, is_owner: bool, versions: Versions) -> ReplicaJson:
     """Describe the versions of a key that one node stores. The result is the response body for a
     read with `?here=1`.
     """
     return ReplicaJson(
-        node, is_owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
+        node, is_owner, versions.context, tuple(map(_sibling_metadata_json, versions.siblings))
     )
 
 
-def _describe_sibling(sibling: Sibling) -> SiblingJson:
+def _sibling_metadata_json(sibling: Sibling) -> SiblingJson:
     value = sibling.value
     state = decode_crdt_state(sibling)
     record = decode_checkpoint(sibling)
@@ -190,10 +190,10 @@ async def read_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRes
     must be owners. `?here=1` returns only this node's replica.
     """
     if "here" in request.query:
-        return await serve_without_etag(_handle_local_read, api, key, request)
+        return await check_preconditions_and_serve(_handle_local_read, api, key, request)
     r, pr = _parse_quorums(request.parse_query("r", "pr"), "r", "pr")
     conditions = request.conditions()
-    get = GetRequest(key, r, pr, trace=_parse_trace_header(request))
+    get = GetRequest(key, r, pr, trace=_is_tracing_requested(request))
     result = await submit_to_node(api.node, get, ReadResponse)
     response = _read_result_to_http(result)
     if conditions is None or response.status != 200:
@@ -205,7 +205,7 @@ async def read_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRes
     return response if is_satisfied(condition, result.versions) else not_modified_response(response)
 
 
-def _parse_trace_header(request: HttpRequest) -> bool | None:
+def _is_tracing_requested(request: HttpRequest) -> bool | None:
     return {"1": True, "0": False}.get(request.headers.get(TRACE.lower(), ""))
 
 
@@ -219,19 +219,19 @@ async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRe
     """
     w, pw = _parse_quorums(request.parse_query("w", "pw"), "w", "pw")
     reject_partial_content(request)
-    media = request.headers.get("content-type", RAW) + _encoding_as_media_type_suffix(request)
+    media = request.headers.get("content-type", RAW) + _content_encoding_parameter(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
         detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
         raise HttpError(400, "bad header", detail)
     condition = _parse_write_precondition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
-    trace = _parse_trace_header(request)
+    trace = _is_tracing_requested(request)
     write_id = parse_write_id(request, request.body, media, context)
     put = PutRequest(key, request.body, media, context, w, pw, trace=trace, write_id=write_id)
     return _write_result_to_http(await _submit_write(api.node, put, condition))
 
 
-def _encoding_as_media_type_suffix(request: HttpRequest) -> str:
+def _content_encoding_parameter(request: HttpRequest) -> str:
     """Return the request's `Content-Encoding` as a media type parameter, such as ";
     content-coding=gzip". Return an empty string if the body isn't encoded.
     """
@@ -337,8 +337,8 @@ async def _submit_write(
         raise HttpError(501, "no conditions", detail) from None
 
 
-def _parse_key(node: ServedNode, escaped: str) -> bytes:
-    key = percent_decode(escaped, "key")
+def _parse_key(node: ServedNode, url_encoded: str) -> bytes:
+    key = percent_decode(url_encoded, "key")
     limit = node.config.data.key_bytes_max
     if not key:
         raise HttpError(400, "empty key", "the key is empty. Use the path /kv/KEY")

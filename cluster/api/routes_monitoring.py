@@ -269,7 +269,9 @@ class NodeMetrics:
             name, "Duration of the client operations that this node coordinated.", labels=("kind",)
         )
         for kind, times in totals.durations.items():
-            durations.add_metric((kind,), _cumulative_buckets(times), _total_seconds(times))
+            durations.add_metric(
+                (kind,), _cumulative_counts_by_bound(times), _histogram_sum_seconds(times)
+            )
         yield durations
         yield _counter("messages_sent", "Messages sent to other nodes.", totals.sent, "kind")
         yield _counter(
@@ -329,20 +331,20 @@ _gauge = partial(_build_metric, "gauge")
 _counter = partial(_build_metric, "counter")
 
 
-def _cumulative_buckets(times: DurationBuckets) -> list[tuple[str, float]]:
+def _cumulative_counts_by_bound(histogram: DurationBuckets) -> list[tuple[str, float]]:
     """Return the cumulative histogram: the number of operations at or below each bucket bound."""
     counts = [
         (
             str(bound),
-            float(sum(n for b, n in times.items() if bucket_midpoint_us(b) <= bound * 1e6)),
+            float(sum(n for b, n in histogram.items() if bucket_midpoint_us(b) <= bound * 1e6)),
         )
         for bound in DURATIONS_S
     ]
-    return [*counts, ("+Inf", float(sum(times.values())))]
+    return [*counts, ("+Inf", float(sum(histogram.values())))]
 
 
-def _total_seconds(times: DurationBuckets) -> float:
-    return sum(bucket_midpoint_us(bucket) * count for bucket, count in times.items()) / 1e6
+def _histogram_sum_seconds(histogram: DurationBuckets) -> float:
+    return sum(bucket_midpoint_us(bucket) * count for bucket, count in histogram.items()) / 1e6
 
 
 ROUTES: Final = (

@@ -119,17 +119,17 @@ class RoomListJson(Struct, frozen=True):
     """Members that responded, including those that run no rooms."""
 
 
-def describe_token(token: Token) -> FencingTokenJson:
+def fencing_token_to_json(token: Token) -> FencingTokenJson:
     return FencingTokenJson(token.number, token.node, token.epoch)
 
 
-def describe_rooms(listing: ClusterRooms) -> RoomListJson:
+def room_list_to_json(listing: ClusterRooms) -> RoomListJson:
     rooms = [
         RoomJson(
             room=row.room,
             node=node,
             behaviour=row.behaviour,
-            token=describe_token(row.token),
+            token=fencing_token_to_json(row.token),
             state=row.state,
             bytes=row.bytes,
             queue=row.queue,
@@ -224,11 +224,13 @@ async def stream_room_events(api: ApiContext, name: str, request: HttpRequest) -
 
 async def list_rooms(api: ApiContext, _subpath: str, request: HttpRequest) -> HttpResponse:
     request.parse_query()
-    return json_response(describe_rooms(await submit_to_node(api.node, RoomsQuery(), ClusterRooms)))
+    return json_response(
+        room_list_to_json(await submit_to_node(api.node, RoomsQuery(), ClusterRooms))
+    )
 
 
-def _parse_room_name(_node: ServedNode, escaped: str) -> str:
-    return decode_room_name(escaped)
+def _parse_room_name(_node: ServedNode, url_encoded: str) -> str:
+    return decode_room_name(url_encoded)
 
 
 ROUTES: Final = (
@@ -254,7 +256,7 @@ def _require_empty_body(request: HttpRequest, action: str) -> None:
 
 
 def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:
-    token = describe_token(response.token)
+    token = fencing_token_to_json(response.token)
     headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **NO_SNIFF_HEADERS}
     if room_request.act == "call":
         return HttpResponse(200, response.reply, _guess_media_type(response.reply), headers)

@@ -38,13 +38,13 @@ from cluster.api.http import (
     percent_decode,
     submit_to_node,
 )
-from cluster.effects import KnownFlows, ScatterResult, TopicHistory
+from cluster.effects import KnownPipelines, PerSubscriberPublishResult, TopicHistory
 from cluster.inputs import (
-    FlowCommand,
-    FlowQuery,
-    FlowStop,
+    PipelinesQuery,
     PublishCommand,
-    ScatterCommand,
+    PublishPerSubscriberCommand,
+    StartPipelineCommand,
+    StopPipelineCommand,
     TopicQuery,
 )
 from cluster.messages import TOPIC_CHARACTERS_MAX, BroadcastItem, Refusal
@@ -186,9 +186,9 @@ def _to_json(fields: dict[str, object]) -> str:
     return msgspec.json.encode(fields).decode()
 
 
-def _parse_topic(_node: ServedNode, escaped: str) -> str:
+def _parse_topic(_node: ServedNode, url_encoded: str) -> str:
     try:
-        topic = percent_decode(escaped, "topic").decode()
+        topic = percent_decode(url_encoded, "topic").decode()
     except UnicodeDecodeError:
         raise HttpError(400, "bad topic", "a topic name must be valid UTF-8") from None
     if not topic or len(topic) > TOPIC_CHARACTERS_MAX:
@@ -210,7 +210,9 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
     if parse_flag(
         request.parse_query("apart"), "apart", "to send a separate message to each subscriber"
     ):
-        sent = await submit_to_node(api.node, ScatterCommand(topic, request.body), ScatterResult)
+        sent = await submit_to_node(
+            api.node, PublishPerSubscriberCommand(topic, request.body), PerSubscriberPublishResult
+        )
         remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
         fields = {
             "subscribers": sent.subscribers,
@@ -246,8 +248,8 @@ async def list_pipelines(api: ApiContext, _subpath: str, request: HttpRequest) -
     stages that run on this node.
     """
     request.parse_query()
-    known_flows = await submit_to_node(api.node, FlowQuery(), KnownFlows)
-    flows = [_describe_pipeline(entry) for entry in known_flows.entries]
+    known_flows = await submit_to_node(api.node, PipelinesQuery(), KnownPipelines)
+    flows = [_pipeline_to_json(entry) for entry in known_flows.entries]
     stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
     return json_response(PipelineListJson(api.node.name, flows, stages))
 
@@ -259,7 +261,7 @@ async def create_pipeline(api: ApiContext, _subpath: str, request: HttpRequest) 
         spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
         raise HttpError(400, "bad flow", describe_validation_error(error)) from None
-    await submit_to_node(api.node, FlowCommand(spec), object)
+    await submit_to_node(api.node, StartPipelineCommand(spec), object)
     return json_response({"done": True})
 
 
@@ -272,11 +274,11 @@ async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> Htt
             "must not start with a dot"
         )
         raise HttpError(400, "bad name", detail)
-    await submit_to_node(api.node, FlowStop(name), object)
+    await submit_to_node(api.node, StopPipelineCommand(name), object)
     return json_response({"done": True})
 
 
-def _describe_pipeline(entry: FlowEntry) -> dict[str, object]:
+def _pipeline_to_json(entry: FlowEntry) -> dict[str, object]:
     spec = entry.spec
     stages = [asdict(stage) for stage in spec.stages]
     fields = {"by": entry.by, "version": entry.version, "stopped": entry.stopped}

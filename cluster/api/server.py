@@ -103,7 +103,7 @@ class HttpServer:
 
     async def _handle_request(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
-            parsed = _parse_head(request)
+            parsed = _parse_request_head(request)
             return _to_aiohttp_response(await self._handler(await self._read_body(request, parsed)))
         except HttpError as error:
             return _to_aiohttp_response(error.to_response())
@@ -206,7 +206,7 @@ class _Connection(web.RequestHandler):
         return response
 
 
-def _parse_head(request: web.BaseRequest) -> HttpRequest:
+def _parse_request_head(request: web.BaseRequest) -> HttpRequest:
     """Validate the request line and headers, and return the request without its body. Raise
     HttpError if they are invalid.
     """
@@ -359,12 +359,12 @@ class HttpApi:
         self._server = HttpServer(self.handle, node.config.data.value_bytes_max)
         self._public = False
         self._exact = {
-            route.path: route for route in ROUTES if route.path_prefix_and_suffix() is None
+            route.path: route for route in ROUTES if route.split_path_at_parameter() is None
         }
         parameterized = [
             (*parts, route)
             for route in ROUTES
-            if (parts := route.path_prefix_and_suffix()) is not None
+            if (parts := route.split_path_at_parameter()) is not None
         ]
         self._parameterized = sorted(parameterized, key=lambda entry: -len(entry[1]))
         """Routes that have a parameter, with the path's prefix and suffix. Longer suffixes come
@@ -401,7 +401,7 @@ class HttpApi:
             return await route.handler(request.method)(self._context, argument, request)
         except UpgradeToStream as upgrade:
             if tokens is not None:
-                upgrade.feed = tokens.close_stream_when_revoked(upgrade.feed, request, scope)
+                upgrade.feed = tokens.wrap_with_revocation_check(upgrade.feed, request, scope)
             raise
 
     def _match_route_and_parameter(self, path: str) -> tuple[Route, str]:

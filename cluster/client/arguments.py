@@ -17,9 +17,11 @@ milliseconds.
 """
 
 
-def check_type(name: str, value: object, expected: type | UnionType, description: str) -> None:
+def check_type(
+    argument_name: str, value: object, expected: type | UnionType, type_label: str
+) -> None:
     if not isinstance(value, expected) or isinstance(value, bool):
-        raise TypeError(f"{name} must be {description}, not {type(value).__name__}")
+        raise TypeError(f"{argument_name} must be {type_label}, not {type(value).__name__}")
 
 
 def check_path(name: str, value: object) -> None:

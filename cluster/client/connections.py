@@ -44,7 +44,7 @@ async def open_streams(
     return await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name)
 
 
-def has_no_address_mapping() -> bool:
+def connects_without_remapping() -> bool:
     """Return whether every connection goes to the address that the caller names. If not, a refused
     connection doesn't show what other clients experience.
     """

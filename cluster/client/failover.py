@@ -64,14 +64,14 @@ Idempotency = Literal["read", "idempotent", "non-idempotent"]
 T = TypeVar("T")
 
 
-class Attempt(NamedTuple):
+class SendAttempt(NamedTuple):
     """An instruction to send a request to one node."""
 
     address: str
     request: Request
 
 
-Operation = Generator[Attempt | float, HttpReply | TransportError | None, T]
+Operation = Generator[SendAttempt | float, HttpReply | TransportError | None, T]
 """A client operation as a generator. It yields an attempt and receives its result, or yields a
 pause in seconds and receives None.
 """
@@ -164,7 +164,7 @@ class Failover:
                 if unknown is not None:
                     age_ms = math.ceil((self._clock() - began) * 1_000)
                     request = _with_header(request, REPEAT_HEADER, str(age_ms))
-                result = yield Attempt(address, request)
+                result = yield SendAttempt(address, request)
                 assert result is not None
                 self._first = index
                 if isinstance(result, HttpReply):
@@ -194,7 +194,7 @@ def _with_header(request: Request, name: str, value: str) -> Request:
     return request._replace(headers={**(request.headers or {}), name: value})
 
 
-def _gossip_port_error(address: str, advice: str, response: HttpReply | None) -> RequestError:
+def _wrong_port_error(address: str, advice: str, response: HttpReply | None) -> RequestError:
     message = f"{address} is a node's gossip port, so nothing was read or written. {advice}"
     return RequestError(message, "protocol", GOSSIP_PORT, advice, response)
 
@@ -211,7 +211,7 @@ def _error_for_attempt(
     kind: ErrorKind
     if isinstance(result, TransportError):
         if result.kind == "gossip-port":
-            return _gossip_port_error(address, "Use the node's HTTP address.", None)
+            return _wrong_port_error(address, "Use the node's HTTP address.", None)
         kind = result.kind if result.kind == "tls" or result.kind == "protocol" else "unreachable"
         message, uncertain, response = str(result), result.sent, None
     else:
@@ -230,7 +230,7 @@ def _error_for_attempt(
                 message = f"{address} is not a masterless node (HTTP status {status})"
         else:
             if code == GOSSIP_PORT:
-                return _gossip_port_error(address, detail, response)
+                return _wrong_port_error(address, detail, response)
             if code in _ROOM_FAILURES:
                 kind = "room-crashed"
             message = f"{address} returned {status} {code}: {detail}"

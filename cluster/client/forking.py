@@ -29,7 +29,7 @@ def disable_after_fork(file: F) -> F:
     return file
 
 
-def _redirect_inherited_files() -> None:
+def _disable_inherited_fds() -> None:
     for file in _files:
         try:
             descriptor = file.fileno()
@@ -42,4 +42,4 @@ def _redirect_inherited_files() -> None:
     _files.clear()
 
 
-os.register_at_fork(after_in_child=_redirect_inherited_files)
+os.register_at_fork(after_in_child=_disable_inherited_fds)

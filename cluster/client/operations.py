@@ -85,7 +85,7 @@ def put(
                 raise
             # A write can succeed where a read can't. Without a context, it replaces nothing.
             context = ""
-    headers = _context_headers("" if if_absent else context, if_unchanged or if_absent)
+    headers = _causal_context_headers("" if if_absent else context, if_unchanged or if_absent)
     default_type = "text/plain" if isinstance(value, str) else "application/octet-stream"
     headers["Content-Type"] = content_type if content_type is not None else default_type
     request = Request("PUT", _resource_path("kv", key, w=w), body, headers)
@@ -99,12 +99,15 @@ def delete(
     if context is None and not if_unchanged:
         context = (yield from get(nodes, key, None)).context
     request = Request(
-        "DELETE", _resource_path("kv", key, w=w), b"", _context_headers(context, if_unchanged)
+        "DELETE",
+        _resource_path("kv", key, w=w),
+        b"",
+        _causal_context_headers(context, if_unchanged),
     )
     return (yield from _write(nodes, key, request, idempotent=not if_unchanged))
 
 
-def _context_headers(context: str | None, conditional: bool) -> dict[str, str]:
+def _causal_context_headers(context: str | None, conditional: bool) -> dict[str, str]:
     if context is None:
         raise ValueError("if_unchanged requires the context that an earlier read returned")
     check_header("context", context)

@@ -11,9 +11,9 @@ from cluster.client.failover import (
     FIRST_PAUSE_S,
     RETRY_FOR_S,
     TIMEOUT_S,
-    Attempt,
     Failover,
     Operation,
+    SendAttempt,
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
@@ -296,7 +296,7 @@ def _run_operation(
             step = operation.send(result)
         except StopIteration as end:
             return end.value
-        if isinstance(step, Attempt):
+        if isinstance(step, SendAttempt):
             try:
                 result = send(step.address, step.request)
             except TransportError as error:

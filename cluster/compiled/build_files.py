@@ -16,10 +16,10 @@ from typing import Any
 _build_py: Any = import_module("setuptools.command.build_py").build_py
 
 
-def make_type_stub(source: str) -> str:
+def make_type_stub(module_source: str) -> str:
     """Return the stub of masterless.py: its lazy imports, `__all__` and public functions."""
     lines = ['"""The public API of masterless. The build generates this file."""']
-    for node in ast.parse(source).body:
+    for node in ast.parse(module_source).body:
         match node:
             case ast.If(test=ast.Name(id="TYPE_CHECKING")):
                 lines += [

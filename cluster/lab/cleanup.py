@@ -39,7 +39,7 @@ def mark_process_for_cleanup(marker_id: int) -> None:
         pass  # The hard limit is lower, so only a variable can identify the processes.
 
 
-class Cleanup:
+class CleanupRegistry:
     """The processes and files to clean up when the local cluster's parent process exits."""
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class Cleanup:
         self.variables: set[bytes] = set()
         self.marks: set[bytes] = set()
 
-    def handle_line(self, line: str) -> None:
+    def handle_parent_command(self, line: str) -> None:
         """Handle one line of input from the parent process. A line registers a directory, or
         registers or unregisters a process. Invalid lines are ignored.
         """
@@ -132,9 +132,9 @@ def _has_exited(pid: int, pidfd: int) -> bool:
 
 
 def main() -> None:
-    cleanup = Cleanup()
+    cleanup = CleanupRegistry()
     for line in sys.stdin.buffer:
-        cleanup.handle_line(line.rstrip(b"\n").decode("utf-8", "surrogateescape"))
+        cleanup.handle_parent_command(line.rstrip(b"\n").decode("utf-8", "surrogateescape"))
     cleanup.clean_up()
 
 

@@ -32,21 +32,21 @@ from cluster.config import (
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.lab.cluster_file import (
-    architecture_config,
     load_or_save_architecture,
     load_or_save_replica_count,
+    make_architecture_config,
 )
 from cluster.lab.directory import (
     is_node_directory,
     stored_cluster_name,
-    stored_member_numbers,
+    stored_node_numbers,
     unique_temp_path,
     write_http_addresses,
     write_members,
 )
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
-from cluster.lab.links import LabLinks
+from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import (
     ANY_PORT,
     ENDS_WITHIN_S,
@@ -64,9 +64,9 @@ from cluster.lab.processes import (
 )
 from cluster.lab.readiness import (
     POLL_INTERVAL_S,
+    fetch_master_term,
     has_no_hints,
     is_serving,
-    master_term,
     wait_until_checks_pass,
 )
 from cluster.lab.undo import UndoStack, UndoStep
@@ -170,7 +170,7 @@ class Lab:
         """The cluster's architecture. `start` sets the final value."""
         self._replicas = options.replicas
         self._undo_stack = UndoStack()
-        self.links = LabLinks(self.nodes, facts, self._undo_stack)
+        self.links = LabNetworkFaults(self.nodes, facts, self._undo_stack)
         self._facts = facts
         self._cleanup: CleanupProcess | None = None
         self._fork_server = server
@@ -195,21 +195,21 @@ class Lab:
         try:
             nodes = [self.nodes.create_node() for _ in range(self.options.nodes)]
             if self.options.reopen:
-                stored = stored_member_numbers(self.root)
+                stored = stored_node_numbers(self.root)
                 nodes += [self.nodes.create_node(n) for n in stored if n > self.options.nodes]
             await _wait_for_unlocked_directories(nodes)
             self._check_not_stopped()
             _make_directory(self.root)
             if self.options.data:
                 self._replicas = load_or_save_replica_count(self.root, self.options.replicas)
-            requested = architecture_config(self.options.architecture, self.nodes.names())
+            requested = make_architecture_config(self.options.architecture, self.nodes.names())
             self.architecture = (
                 load_or_save_architecture(self.root, requested) if self.options.data else requested
             )
-            await self._run_all(self._start_node(node, ()) for node in nodes)
+            await self._run_concurrently(self._start_node(node, ()) for node in nodes)
             self._save_members()
             first, *others = nodes
-            await self._run_all(join(node.http_address, first.gossip) for node in others)
+            await self._run_concurrently(join(node.http_address, first.gossip) for node in others)
             if not self.options.data:
                 write_http_addresses(self.root, (node.http_address for node in nodes))
         except BaseException:
@@ -241,7 +241,7 @@ class Lab:
         being master, the one with the highest election term is returned.
         """
         nodes = self.nodes.running()
-        terms = await asyncio.gather(*(master_term(node.http_address) for node in nodes))
+        terms = await asyncio.gather(*(fetch_master_term(node.http_address) for node in nodes))
         return nodes[terms.index(max(terms))].name if any(terms) else None
 
     async def wait_for_hint_delivery(self) -> bool:
@@ -389,7 +389,9 @@ class Lab:
         """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.create_node()
         try:
-            await self._run_all([self._start_node(node, self.nodes.seed_addresses_for(node.name))])
+            await self._run_concurrently(
+                [self._start_node(node, self.nodes.seed_addresses_for(node.name))]
+            )
         except BaseException:
             # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.remove_node(node)
@@ -445,12 +447,12 @@ class Lab:
             raise LabError(f"{name} is already running.", kind="already-running")
         seeds = self.nodes.seed_addresses_for(name)
         try:
-            await self._run_all([self._start_node(node, seeds)])
+            await self._run_concurrently([self._start_node(node, seeds)])
         except LabError as error:
             if error.kind != "address-in-use":
                 raise
             node.gossip = node.http_address = ANY_PORT
-            await self._run_all([self._start_node(node, seeds)])
+            await self._run_concurrently([self._start_node(node, seeds)])
         node.left = False
         self._save_members()
         self._facts.emit(FaultHealed("kill", name))
@@ -568,7 +570,7 @@ class Lab:
         if self._stopped:
             raise LabError("The local cluster has been stopped.", kind="lab-stopped")
 
-    async def _run_all(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
+    async def _run_concurrently(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
         """Run coroutines concurrently, wait for all of them, and then raise the first error.
 
         `stop` cancels the coroutines.

@@ -24,8 +24,10 @@ REPLICAS_FILE: Final = "replicas.json"
 _decoder = msgspec.json.Decoder(ArchitectureConfig)
 
 
-def architecture_config(kind: ArchitectureName, founders: tuple[NodeId, ...]) -> ArchitectureConfig:
-    return ArchitectureConfig(kind=kind, founders=tuple(founders))
+def make_architecture_config(
+    kind: ArchitectureName, initial_nodes: tuple[NodeId, ...]
+) -> ArchitectureConfig:
+    return ArchitectureConfig(kind=kind, founders=tuple(initial_nodes))
 
 
 def load_or_save_architecture(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
@@ -42,10 +44,10 @@ def load_or_save_architecture(root: Path, wanted: ArchitectureConfig) -> Archite
     with _file_errors_as_lab_errors(file):
         if not file.exists():
             if any(root.glob("*/*")):  # Data without a cluster file is masterless.
-                return _check_architecture(root, ArchitectureConfig(), wanted)
+                return _require_same_architecture(root, ArchitectureConfig(), wanted)
             file.write_bytes(msgspec.json.encode(wanted))
             return wanted
-        return _check_architecture(
+        return _require_same_architecture(
             root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted
         )
 
@@ -85,13 +87,13 @@ def _file_errors_as_lab_errors(file: Path) -> Generator[None]:
         ) from None
 
 
-def _check_architecture(
-    root: Path, stored: ArchitectureConfig, wanted: ArchitectureConfig
+def _require_same_architecture(
+    data_dir: Path, stored: ArchitectureConfig, wanted: ArchitectureConfig
 ) -> ArchitectureConfig:
     if stored.kind == wanted.kind:
         return stored
     advice = f"Use --architecture {stored.kind} or choose another data directory"
     raise LabError(
-        f"{root} contains a {stored.kind} cluster, not a {wanted.kind} cluster. {advice}.",
+        f"{data_dir} contains a {stored.kind} cluster, not a {wanted.kind} cluster. {advice}.",
         kind="other-architecture",
     )

@@ -200,10 +200,10 @@ class Demo:
             )
         acknowledged = await self.players.run_quiz_and_count_acks(room, durability)
         self._quizzes[room] = (durability, acknowledged)
-        await self.check_lost_answers(room)
+        await self.check_lost_quiz_answers(room)
         return f"{room} has acknowledged {acknowledged} answers (kept: {durability})."
 
-    async def check_lost_answers(self, room: str) -> OutcomeMessage:
+    async def check_lost_quiz_answers(self, room: str) -> OutcomeMessage:
         """Check a quiz room for lost answers. Return a message that says how many acknowledged
         answers the room still contains. The room must have been opened with `run_quiz_room`.
         """

@@ -65,12 +65,12 @@ def write_members(root: Path, names: Iterable[str]) -> None:
         draft.replace(root / MEMBERS_FILE)
 
 
-def stored_member_numbers(root: Path) -> list[int]:
-    """Return the numbers of the members in `root`, in order. Without a readable list of members, every
+def stored_node_numbers(cluster_dir: Path) -> list[int]:
+    """Return the numbers of the members in `cluster_dir`, in order. Without a readable list of members, every
     node that has a data directory counts.
     """
     try:
-        names = read_file(root / MEMBERS_FILE, METADATA_FILE_BYTES_MAX).decode().split()
+        names = read_file(cluster_dir / MEMBERS_FILE, METADATA_FILE_BYTES_MAX).decode().split()
     except (OSError, ValueError):
-        names = [file.parent.name for file in root.glob(_IDENTITY_FILES)]
+        names = [file.parent.name for file in cluster_dir.glob(_IDENTITY_FILES)]
     return sorted({int(name[1:]) for name in names if re.fullmatch(r"n[0-9]{1,9}", name)})

@@ -72,10 +72,10 @@ class ForkServer:
             and threading.active_count() == 1
             and _argv_address_size_and_capacity()[2] >= TITLE_BYTES_MIN
         )
-        self._process: subprocess.Popen[bytes] | _ServerFork
+        self._process: subprocess.Popen[bytes] | _ForkServerProcess
         with server_socket:
             if self._is_idle:
-                self._process = _ServerFork(server_socket, environment)
+                self._process = _ForkServerProcess(server_socket, environment)
             else:
                 self._process = subprocess.Popen(
                     [sys.executable, "-P", "-m", __name__, " " * COMMAND_LINE_MAX],
@@ -157,7 +157,7 @@ class ForkServer:
         self._process.wait()
 
 
-class _ServerFork:
+class _ForkServerProcess:
     """A server that is a fork of this process, with the required subset of `subprocess.Popen`."""
 
     def __init__(self, parent_socket: socket.socket, environment: Mapping[str, str]) -> None:

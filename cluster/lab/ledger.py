@@ -30,7 +30,7 @@ class LostWriteReport(Struct, frozen=True):
         return f"{len(self.unreadable_keys)} of {self.checked} answers are unreadable: {examples}{more}"
 
 
-class AnswerLedger:
+class AckedWriteLedger:
     """The values that a read of each key may correctly return.
 
     These are the latest acknowledged value and the values of writes with an unknown outcome.
@@ -67,7 +67,7 @@ class AnswerLedger:
         """Record that a write was definitely not applied."""
         self._discard_possible_value(key, value)
 
-    def acceptable_values(self, key: str) -> frozenset[bytes]:
+    def valid_read_values(self, key: str) -> frozenset[bytes]:
         """Return the acceptable values for a key. A correct read returns at least one of them."""
         value = self._acknowledged.get(key)
         possible = self._possible.get(key, frozenset())

@@ -41,7 +41,7 @@ async def update_blocked_peers(
         await _fault(http_address, "cut", peers=sorted(severed))
 
 
-async def set_loss(http_address: Address, fraction: float) -> None:
+async def set_node_packet_loss(http_address: Address, fraction: float) -> None:
     """Make a node drop the fraction `fraction` of its incoming and outgoing packets."""
     await _fault(http_address, "loss", fraction=fraction)
 
@@ -111,9 +111,9 @@ class LinkCuts:
             if other != name and any(cut.separates(name, other) for cut in self.acts)
         )
 
-    def one_way_targets_of(self, name: NodeId) -> frozenset[NodeId]:
-        """Return the nodes that don't receive the packets of `name` because of a one-way cut."""
-        cuts = (cut for cut in self.acts if cut.one_way and name in cut.side)
+    def one_way_blocked_peers(self, sender: NodeId) -> frozenset[NodeId]:
+        """Return the nodes that don't receive the packets of `sender` because of a one-way cut."""
+        cuts = (cut for cut in self.acts if cut.one_way and sender in cut.side)
         return frozenset(other for cut in cuts for other in cut.others)
 
     def find_isolating_cut(self, name: NodeId) -> LinkCut | None:
@@ -134,7 +134,7 @@ def loss_fraction_per_endpoint(percent: int) -> float:
     return 1 - math.sqrt(1 - percent / 100)
 
 
-class LabLinks:
+class LabNetworkFaults:
     def __init__(self, nodes: LabNodes, facts: LabFactEmitter, undo_stack: UndoStack) -> None:
         self._nodes = nodes
         self._facts = facts
@@ -199,7 +199,7 @@ class LabLinks:
             self._undo_stack.push(
                 UndoStep(
                     "cut the links again",
-                    lambda: self._restore_cuts(cuts),
+                    lambda: self._reapply_link_cuts(cuts),
                     lambda: not any(active_cut in self._cuts.acts for active_cut in cuts),
                 )
             )
@@ -279,7 +279,7 @@ class LabLinks:
             updates: list[Awaitable[None]] = []
             for node in self._nodes.running():
                 blocked = self._cuts.nodes_cut_off_from(node.name, names)
-                one_way = self._cuts.one_way_targets_of(node.name) - blocked
+                one_way = self._cuts.one_way_blocked_peers(node.name) - blocked
                 wanted = blocked, one_way, loss, self._delays_ms.get(node.name, 0)
                 current = node.cut_peers, node.one_way_peers, node.loss_fraction, node.delay_ms
                 if wanted != current:
@@ -333,7 +333,7 @@ class LabLinks:
             await self.sync_faults()
         except LabError:
             self._cuts.remove(cut)
-            self._facts.emit(FaultHealed(cut.kind, *self._node_and_cut_peers(cut)))
+            self._facts.emit(FaultHealed(cut.kind, *self._node_and_blocked_peers(cut)))
             raise
         self._undo_stack.push(
             UndoStep(
@@ -353,10 +353,12 @@ class LabLinks:
                 self._cuts.try_add(active_cut)  # Allow the heal to be retried.
             raise
         for active_cut in cuts:
-            self._facts.emit(FaultHealed(active_cut.kind, *self._node_and_cut_peers(active_cut)))
+            self._facts.emit(
+                FaultHealed(active_cut.kind, *self._node_and_blocked_peers(active_cut))
+            )
         return "The links were healed."
 
-    async def _restore_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
+    async def _reapply_link_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
             self._cuts.try_add(active_cut)
             self._emit_cut_event(active_cut)
@@ -366,10 +368,10 @@ class LabLinks:
     def _emit_cut_event(self, cut: LinkCut) -> None:
         direction = "out" if cut.one_way else "both"
         self._facts.emit(
-            FaultInjected(cut.kind, *self._node_and_cut_peers(cut), direction=direction)
+            FaultInjected(cut.kind, *self._node_and_blocked_peers(cut), direction=direction)
         )
 
-    def _node_and_cut_peers(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
+    def _node_and_blocked_peers(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
         """Return the two sides of a network cut, in the form that its event uses. The result is the
         first node of `cut.side`, and all nodes on the other side.
         """
@@ -392,7 +394,7 @@ async def _sync_node_faults(
         await heal_all(node.http_address)
         node.forget_network_faults()
     if node.loss_fraction != loss_fraction:
-        await set_loss(node.http_address, loss_fraction)
+        await set_node_packet_loss(node.http_address, loss_fraction)
         node.loss_fraction = loss_fraction
     if node.delay_ms != delay_ms:
         await set_delay(node.http_address, delay_ms)

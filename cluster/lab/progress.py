@@ -16,7 +16,7 @@ class TransferProgress:
     def __init__(self) -> None:
         self._previous: dict[NodeId, SnapshotTaken] = {}
 
-    def update_and_check_progress(self, snapshots: Iterable[SnapshotTaken]) -> bool:
+    def has_advanced_since_last_call(self, snapshots: Iterable[SnapshotTaken]) -> bool:
         """Store the snapshots, and return whether any node has moved data since its previous one."""
         advanced = False
         for now in snapshots:

@@ -29,7 +29,7 @@ from cluster.config import TimeUs
 from cluster.facts import WorkloadCounted
 from cluster.lab.connections import PlayerConnections, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
-from cluster.lab.ledger import AnswerLedger, LostWriteReport
+from cluster.lab.ledger import AckedWriteLedger, LostWriteReport
 from cluster.lab.processes import NodeAddresses
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
@@ -80,7 +80,7 @@ class QuizAnswerGenerator:
         )
 
 
-class LoadHistory(OperationLog[ClientOperation]):
+class WorkloadHistory(OperationLog[ClientOperation]):
     """A log of the reads and writes that the load generator sends. The log also measures
     availability, even if it is configured to store no operations.
     """
@@ -102,7 +102,7 @@ class LoadHistory(OperationLog[ClientOperation]):
         replaced_values: Iterable[bytes] = (),
     ) -> ClientOperation:
         """Record the start of an operation. `replaced_values` contains the values that a write replaces."""
-        replaced = self.find_write_numbers(key, map(decode_value, replaced_values))
+        replaced = self.find_write_ids(key, map(decode_value, replaced_values))
         operation = ClientOperation(
             0, 0, kind, key, at, value=decode_value(value), dependencies=replaced
         )
@@ -179,8 +179,8 @@ class Workload:
         connections: PlayerConnections,
     ) -> None:
         self.options = options
-        self.ledger = AnswerLedger()
-        self.history = LoadHistory(facts.now(), options.kept_max)
+        self.ledger = AckedWriteLedger()
+        self.history = WorkloadHistory(facts.now(), options.kept_max)
         self.maybe = 0
         self.failed = 0
         self.acknowledged = 0
@@ -252,7 +252,7 @@ class Workload:
             else:
                 self._tasks.spawn(self._write_quiz_answer())
 
-    async def write_extra_answers(self, count: int, concurrency: int = 16) -> None:
+    async def write_extra_quiz_answers(self, count: int, concurrency: int = 16) -> None:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
         remaining = iter(range(count))
 
@@ -400,13 +400,13 @@ class Workload:
 
         async def verify_next_keys() -> None:
             for key in waiting:
-                before = self.ledger.acceptable_values(key)
+                before = self.ledger.valid_read_values(key)
                 reading = await self._read_with_retries(key)
                 if reading is None:
                     unanswered.append(key)
                     continue
                 self.history.final[key] = tuple(map(decode_value, reading.values))
-                if not set(reading.values) & (before | self.ledger.acceptable_values(key)):
+                if not set(reading.values) & (before | self.ledger.valid_read_values(key)):
                     missing.append(key)
 
         await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))

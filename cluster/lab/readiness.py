@@ -57,7 +57,7 @@ async def is_serving(
     return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
 
-async def master_term(http_address: Address) -> int:
+async def fetch_master_term(http_address: Address) -> int:
     """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
     is not the master or doesn't respond.
 
@@ -88,7 +88,7 @@ async def wait_until_checks_pass(
             requests = (_snapshot(node.http_address) for node in nodes.running())
             snapshots = await asyncio.gather(*requests)
             sampled_at = monotonic_ns()
-            if progress.update_and_check_progress(filter(None, snapshots)):
+            if progress.has_advanced_since_last_call(filter(None, snapshots)):
                 advanced_at = sampled_at
             elif sampled_at - advanced_at >= timeout_ns:
                 return False

@@ -24,7 +24,7 @@ from cluster.values.versions import (
     with_receipts,
 )
 
-PartitionCopy = dict[bytes, Versions]
+PartitionRecords = dict[bytes, Versions]
 
 
 def key_is_in_partition(config: Config, partition: int, key: bytes) -> bool:
@@ -47,9 +47,9 @@ def read_sync_page(
     return CopyPage(request.number, request.partition, page, last, write_seq)
 
 
-def scan_partition(config: Config, records: Records, partition: int) -> PartitionCopy:
+def scan_partition(config: Config, records: Records, partition: int) -> PartitionRecords:
     """Return all of this node's records in a partition, in scan order."""
-    copy: PartitionCopy = {}
+    copy: PartitionRecords = {}
     after = b""
     while rows := records.scan(partition, after, config.architecture.survey_bytes):
         copy.update((key, record.versions) for key, record in rows)
@@ -67,7 +67,7 @@ class FullSyncReader:
         source: NodeId,
         term: int,
         request_id: int,
-        on_partition: Callable[[int, PartitionCopy, int], None],
+        on_partition: Callable[[int, PartitionRecords, int], None],
     ) -> None:
         self._out = out
         self._config: ArchitectureConfig = out.config.architecture
@@ -81,7 +81,7 @@ class FullSyncReader:
         """
         self.partition = 0
         self._after = b""
-        self._copy: PartitionCopy = {}
+        self._copy: PartitionRecords = {}
         self._requested_at = 0
 
     @property
@@ -221,7 +221,7 @@ class FollowerReplica:
             reader.on_page(page)
 
     def _replace_partition(
-        self, sync_id: int, partition: int, master_copy: PartitionCopy, _write_seq: int
+        self, sync_id: int, partition: int, master_copy: PartitionRecords, _write_seq: int
     ) -> None:
         """Replace the local records of a partition with the master's records."""
         writes = tuple(self._diff_partition(partition, master_copy))
@@ -245,7 +245,7 @@ class FollowerReplica:
 
         self._out.persist(writes, on_stored)
 
-    def _diff_partition(self, partition: int, master_copy: PartitionCopy) -> Iterator[DiskWrite]:
+    def _diff_partition(self, partition: int, master_copy: PartitionRecords) -> Iterator[DiskWrite]:
         current_term = (self.term, self.master)
         local_copy = scan_partition(self._out.config, self._records, partition)
         for key, local_versions in local_copy.items():

@@ -192,7 +192,7 @@ class Election:
         if promise != self._promise:
             self._save(promise)
 
-    def mark_cluster_served(self, synced_voters_mask: int = 0) -> None:
+    def record_master_has_served(self, synced_voters_mask: int = 0) -> None:
         """Record that a master has served requests.
 
         `synced_voters_mask` is a bit mask of voters that have stored a complete copy of the data. These
@@ -207,7 +207,7 @@ class Election:
         """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
         return sum(self._bits.get(name, 0) for name in names)
 
-    def pending_vote_writes(self) -> tuple[PutMeta, ...]:
+    def unsaved_vote_disk_writes(self) -> tuple[PutMeta, ...]:
         """Return the disk write that stores this node's vote, or an empty tuple if the vote is
         already durable.
 
@@ -299,7 +299,7 @@ class Election:
             return "waiting"
         return "could" if body.pre_vote else "elected"
 
-    def has_won_after_timeout(self) -> bool:
+    def has_won_without_silent_voters(self) -> bool:
         """Check the election again after a wait for unresponsive voters. Return True if this node
         can now win without them.
         """
@@ -327,12 +327,12 @@ class Election:
             return "majority"
         if self._founded or self._founders.peer_established:
             is_unanimous = granted.keys() == self.voters
-            return "unanimous" if is_unanimous and self._may_resume_as_master() else None
+            return "unanimous" if is_unanimous and self._voters_hold_all_acked_writes() else None
         if self.first_founders <= granted.keys() and not self._founders.conflicting_nodes():
             return "founding"
         return None
 
-    def _may_resume_as_master(self) -> bool:
+    def _voters_hold_all_acked_writes(self) -> bool:
         """Return whether the cluster can safely resume from the voters' disks. Together, the disks
         must contain every acknowledged write.
         """
@@ -432,7 +432,7 @@ class Election:
             self.record_vote(body.term, sender, lambda: self._send_vote(body, sender, granted=True))
             return True
         is_repeat = eligible and (body.term, sender) == (self.voted_term, self.voted_candidate)
-        self._send_vote(body, sender, granted=is_repeat and not self.pending_vote_writes())
+        self._send_vote(body, sender, granted=is_repeat and not self.unsaved_vote_disk_writes())
         return False
 
     def _send_vote(self, body: VoteRequest, sender: NodeId, *, granted: bool) -> None:

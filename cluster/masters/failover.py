@@ -101,13 +101,13 @@ class Failover(ForwardingPolicy):
         if self._is_master:
             self._writes.send_heartbeat()
         elif now - self._last_contact_at >= self._config.failover_after_us * (
-            1 + self._succession_rank()
+            1 + self._failover_rank()
         ):
             reason = f"{self._master} stopped sending heartbeats"
             self._become_master(reason if self._master else "no master was found")
         self._schedule_tick()
 
-    def _succession_rank(self) -> int:
+    def _failover_rank(self) -> int:
         """Return this node's position in the line of succession to the master. The position is the
         number of live nodes whose names sort earlier, not counting the current master.
 

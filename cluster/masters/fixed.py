@@ -121,7 +121,7 @@ class PrimaryPolicy(SingleMaster):
             if self._config.queue_max and self._out.now - op.started >= timeout:
                 self._reject_expired(op)
                 continue
-            suboperation = self._operations.begin_suboperation(op)
+            suboperation = self._operations.fork_background_operation(op)
             suboperation.traced, suboperation.causes = op.traced, op.causes
             self._serving, self._suboperation = op, suboperation.number
             self._execute(suboperation)
@@ -148,12 +148,12 @@ class PrimaryPolicy(SingleMaster):
         if not self._is_master:
             self._relays.on_timeout(op)
         elif op is self._serving:
-            self._relays.finish_indeterminate(op, "the worker has not responded yet")
+            self._relays.finish_with_unknown_outcome(op, "the worker has not responded yet")
         elif self._config.queue_max:
             self._queue.remove(op)
             self._reject_expired(op)
         else:
-            self._relays.finish_indeterminate(
+            self._relays.finish_with_unknown_outcome(
                 op, f"the request is still queued at {self._out.name}"
             )
 

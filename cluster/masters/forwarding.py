@@ -55,7 +55,7 @@ class ForwardedRequests:
         outcome: Outcome = "failed" if is_read else "not written"
         self._operations.finish(op, Refusal(503, error, f"{prefix}: {reason}"), outcome)
 
-    def finish_indeterminate(self, op: Operation, reason: str) -> None:
+    def finish_with_unknown_outcome(self, op: Operation, reason: str) -> None:
         """Finish an operation whose outcome is unknown."""
         if isinstance(op.request, GetRequest):
             self._operations.finish(op, Refusal(503, "no answer", f"not read: {reason}"), "failed")
@@ -84,7 +84,7 @@ class ForwardedRequests:
         """Finish the operations that were forwarded to a node whose connection broke."""
         for op in list(self._operations.open.values()):
             if op.relayed_to == name:
-                self.finish_indeterminate(
+                self.finish_with_unknown_outcome(
                     op, f"the connection to the master, {name}, was lost before it responded"
                 )
 
@@ -95,9 +95,11 @@ class ForwardedRequests:
         is the master, `local_reason` gives the reason to report.
         """
         if local_reason and not op.relayed_to:
-            self.finish_indeterminate(op, op.last_error or local_reason)
+            self.finish_with_unknown_outcome(op, op.last_error or local_reason)
             return
-        self.finish_indeterminate(op, f"the master, {op.relayed_to}, did not respond in time")
+        self.finish_with_unknown_outcome(
+            op, f"the master, {op.relayed_to}, did not respond in time"
+        )
 
 
 class ForwardingPolicy:

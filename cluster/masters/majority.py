@@ -167,7 +167,7 @@ class Majority(ForwardingPolicy):
     def boot(self) -> None:
         self._election.boot()
         self._ticked_at = self._booted_at = self._out.now
-        self._postpone_candidacy()
+        self._reset_election_timeout()
         if not self._election.voted_term and self._out.name in self._election.voters:
             # Before the first election, the founders become candidates in order, without random
             # delays.
@@ -181,7 +181,7 @@ class Majority(ForwardingPolicy):
     def _schedule_tick(self) -> None:
         self._out.set_timer(("policy", "tick"), self._out.now + self._config.herald_period_us)
 
-    def _postpone_candidacy(self) -> None:
+    def _reset_election_timeout(self) -> None:
         timeout_us = self._config.election_after_us
         self._election_due = self._out.now + timeout_us + self._rng.randrange(timeout_us)
 
@@ -197,7 +197,7 @@ class Majority(ForwardingPolicy):
     def timer(self, key: TimerKey) -> None:
         """Handle the heartbeat timer, or the timer that resumes work after a disk read."""
         if key == ("read",):
-            self._resume_deferred_work()
+            self._resume_after_corruption_check()
             return
         now = self._out.now
         was_paused = now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us
@@ -207,13 +207,13 @@ class Majority(ForwardingPolicy):
         if self._elected:
             self._tick_as_master()
         elif was_paused:
-            self._postpone_candidacy()
-        elif self._election.has_won_after_timeout():
+            self._reset_election_timeout()
+        elif self._election.has_won_without_silent_voters():
             self._on_elected()
         elif now >= self._election_due and self._election.may_vote:
             if self._master:
                 self._set_master(NOBODY, f"{self._master} stopped sending heartbeats")
-            self._postpone_candidacy()
+            self._reset_election_timeout()
             if self._election.start_pre_vote():
                 self._election.start_election(self._on_elected)
         self._schedule_tick()
@@ -252,7 +252,7 @@ class Majority(ForwardingPolicy):
             voters=self._members.founders.checksum,
             origin=self._origin,
             enrolled=self._election.synced_voters_mask,
-            confirmed=self._read_index.majority_acked_round(round_id),
+            confirmed=self._read_index.majority_acked_heartbeat(round_id),
             founding=self._election.quorum == "founding",
             commits=self._members.disks.commits,
         )
@@ -345,7 +345,7 @@ class Majority(ForwardingPolicy):
         recorded = election.intact_on_disk and election.first_founders <= synced
         if recorded or election.has_any_master_served:
             self._serves = self._writes.serves = True
-            election.mark_cluster_served(election.voter_bitmask(synced))
+            election.record_master_has_served(election.voter_bitmask(synced))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -357,12 +357,12 @@ class Majority(ForwardingPolicy):
         if served:
             self._out.emit(TermEnded(self._writes.term, reason))
         self._set_master(NOBODY, reason)
-        self._postpone_candidacy()
+        self._reset_election_timeout()
         for op in self._read_index.take_pending_reads():
             self._relays.refuse(op, "no master", reason)
         for op in list(self._operations.open.values()):
             if not op.executing and not op.relayed_to:
-                self._relays.finish_indeterminate(op, reason)
+                self._relays.finish_with_unknown_outcome(op, reason)
 
     def _on_write_failed(self, reason: str) -> None:
         if self._elected:
@@ -410,7 +410,7 @@ class Majority(ForwardingPolicy):
         self._absent.append(op)
         self._out.set_timer(("policy", "read"), self._out.now)
 
-    def _resume_deferred_work(self) -> None:
+    def _resume_after_corruption_check(self) -> None:
         """Resume the work that was postponed in case a disk read had hit corrupt data.
 
         If corruption was reported in the meantime, `damaged` has already discarded the affected
@@ -457,10 +457,10 @@ class Majority(ForwardingPolicy):
     def on_message(self, body: PolicyMessage, sender: NodeId) -> None:
         match body:
             case HeartbeatAck() | Accepted():
-                self._members.record_commit_count(sender, body.commits)
+                self._members.record_disk_commit_count(sender, body.commits)
                 self._on_follower_response(body, sender)
             case Heartbeat():
-                self._members.record_commit_count(sender, body.commits)
+                self._members.record_disk_commit_count(sender, body.commits)
                 self._on_heartbeat(body, sender)
             case Accept():
                 self._on_replicated_write(body, sender)
@@ -469,7 +469,7 @@ class Majority(ForwardingPolicy):
             case VoteRequest():
                 self._on_vote_request(body, sender)
             case Vote():
-                self._members.record_commit_count(sender, body.commits)
+                self._members.record_disk_commit_count(sender, body.commits)
                 self._on_vote(body, sender)
             case CopyRequest():
                 self._on_full_sync_request(body, sender)
@@ -494,7 +494,7 @@ class Majority(ForwardingPolicy):
         if election.on_vote_request(
             body, sender, master_is_recent=master_is_recent, disk_verified=cleared
         ):
-            self._postpone_candidacy()
+            self._reset_election_timeout()
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         election, copy = self._election, self._copy
@@ -503,7 +503,7 @@ class Majority(ForwardingPolicy):
         if not known and not self._try_follow_master(body, sender):
             return
         self._last_contact_at = self._out.now
-        self._postpone_candidacy()
+        self._reset_election_timeout()
         if self._master != sender:
             self._set_master(sender, f"it was elected in term {body.term}")
         if not election.current:
@@ -513,7 +513,7 @@ class Majority(ForwardingPolicy):
                 election.mark_fully_synced(body.origin)  # A new cluster has no data to copy.
             self._mark_synced_if_caught_up()
         if body.serves:
-            election.mark_cluster_served(body.enrolled)
+            election.record_master_has_served(body.enrolled)
             if body.voters:
                 self._members.founders.save()
         copy.on_heartbeat(body.seq)
@@ -555,15 +555,15 @@ class Majority(ForwardingPolicy):
         if (self._copy.master, self._copy.term) != (sender, body.term):
             return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
         self._last_contact_at = self._out.now
-        self._postpone_candidacy()
-        election.mark_cluster_served()
+        self._reset_election_timeout()
+        election.record_master_has_served()
         address, counts = self._members.address(sender), election.may_ack_master(sender)
 
         def on_stored(error: str) -> None:
             response = Accepted(body.number, body.term, error, counts, self._members.disks.commits)
             self._out.send(sender, address, "stream", response)
 
-        self._copy.store_replicated_write(body, election.pending_vote_writes(), on_stored)
+        self._copy.store_replicated_write(body, election.unsaved_vote_disk_writes(), on_stored)
 
     def _halt_on_divergent_history(self, master: NodeId) -> None:
         name = self._out.name
@@ -605,7 +605,7 @@ class Majority(ForwardingPolicy):
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)
                     if self._serves:
-                        self._election.mark_cluster_served(
+                        self._election.record_master_has_served(
                             self._election.voter_bitmask(self._synced_voters)
                         )
                     self._start_serving_if_ready()
@@ -641,7 +641,7 @@ class Majority(ForwardingPolicy):
         if is_master or sender == self._election.voted_candidate:
             if not is_master:
                 self._last_contact_at = self._out.now
-                self._postpone_candidacy()
+                self._reset_election_timeout()
             seq = self._writes.seq if is_master else 0
             page = read_sync_page(self._out.config, self._records, body, seq)
             if page is not None and (is_master or self._election.may_vote):

@@ -40,7 +40,7 @@ class ReadIndex:
         """
         return 1 + sum(at >= since_us for at, _ in self._acknowledged.values())
 
-    def majority_acked_round(self, latest_round: int) -> int:
+    def majority_acked_heartbeat(self, latest_round: int) -> int:
         """Return the number of the latest heartbeat that a majority has acknowledged. `latest_round` is
         the number of the last heartbeat sent.
         """

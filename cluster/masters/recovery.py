@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.effects import PutRecord, Records
-from cluster.masters.copying import FullSyncReader, PartitionCopy, scan_partition
-from cluster.masters.replication import LastWriteSeq, WriteStamp, restamp_record, write_stamp_of
+from cluster.masters.copying import FullSyncReader, PartitionRecords, scan_partition
+from cluster.masters.replication import LastWriteSeq, WriteStamp, with_write_stamp, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     CopyPage,
@@ -53,15 +53,15 @@ class Recovery:
         self._wait_for_all = wait_for_all
         """Whether to wait for every voter that was queried and is still reachable."""
         self._readers: dict[NodeId, FullSyncReader] = {}
-        self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}
-        self._own: list[PartitionCopy] = []
+        self._copies: dict[NodeId, dict[int, PartitionRecords]] = {}
+        self._own: list[PartitionRecords] = []
         self.began = out.now
 
     def fetch_voter_data(self, voter: NodeId) -> None:
         """Start reading a voter's copy of the data."""
         copy = self._copies.setdefault(voter, {})
 
-        def on_partition(partition: int, rows: PartitionCopy, _seq: int) -> None:
+        def on_partition(partition: int, rows: PartitionRecords, _seq: int) -> None:
             copy[partition] = rows
 
         reader = FullSyncReader(
@@ -121,7 +121,9 @@ class Recovery:
                 if len(agreed) < self._needed:
                     seq += 1
                     stamp = WriteStamp(self._term, seq, self._out.name)
-                    writes.append(PutRecord(partition, key, Record(restamp_record(stamp, latest))))
+                    writes.append(
+                        PutRecord(partition, key, Record(with_write_stamp(stamp, latest)))
+                    )
                 elif candidates[0] is not latest:
                     writes.append(PutRecord(partition, key, Record(latest)))
         return tuple(writes), seq

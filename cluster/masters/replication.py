@@ -67,7 +67,7 @@ NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
-def master_actor_id(master: NodeId, term: int) -> str:
+def version_vector_writer_id(master: NodeId, term: int) -> str:
     """Return the writer ID that a master uses in version vectors during a term. The format is the
     usual `node.epoch.serial`, with the term as the epoch.
     """
@@ -111,12 +111,12 @@ def make_stamped_record(
     """Create a record that contains `value`. The record's version is the term, sequence number and
     master in `stamp`.
     """
-    actor = master_actor_id(stamp.master, stamp.term)
+    actor = version_vector_writer_id(stamp.master, stamp.term)
     sibling = Sibling(actor, stamp.seq, value, content_type, written_at)
     return Versions({actor: stamp.seq}, (sibling,))
 
 
-def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
+def with_write_stamp(stamp: WriteStamp, versions: Versions) -> Versions:
     """Return a copy of a record with a new version. `stamp` gives the term, sequence number and
     master of that version.
     """
@@ -137,7 +137,7 @@ def apply_write(
         case DeleteRequest():
             return make_stamped_record(stamp, None, "", now)
         case request:
-            actor = master_actor_id(stamp.master, stamp.term)
+            actor = version_vector_writer_id(stamp.master, stamp.term)
             result = apply_crdt_update(stored, actor, request.update, now, limits)
             if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
@@ -145,13 +145,13 @@ def apply_write(
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
 
 
-def _version_of_applied_write(receipt: Receipt, current: Versions) -> Context:
-    """Return the version of the write that has `receipt`. If the write is still the key's `current`
+def _version_of_applied_write(receipt: Receipt, stored_versions: Versions) -> Context:
+    """Return the version of the write that has `receipt`. If the write is still the key's `stored_versions`
     value, a recovery may have given it a version in a later term.
     """
-    (sibling,) = current.siblings
+    (sibling,) = stored_versions.siblings
     is_restamped = sibling.actor != receipt.actor and sibling.written_at == receipt.at
-    return current.context if is_restamped else {receipt.actor: receipt.counter}
+    return stored_versions.context if is_restamped else {receipt.actor: receipt.counter}
 
 
 _FORGOTTEN: Final = WriteResponse(
@@ -296,27 +296,27 @@ class MasterWrites:
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
 
     def _apply_unless_duplicate(
-        self, op: Operation, request: WriteRequest, current: Versions, stamp: WriteStamp
+        self, op: Operation, request: WriteRequest, stored: Versions, stamp: WriteStamp
     ) -> Versions | Refusal | WriteResponse:
         """Return the record to replicate for a write, or the response if there is none."""
         key, write_id = request.key, request.write_id
-        now, receipts = self._out.now, current.receipts
+        now, receipts = self._out.now, stored.receipts
         if write_id is not None:
             if receipts and (applied := self._archive.find(key, receipts, write_id)):
-                op.earlier_context = _version_of_applied_write(applied[0], current)
-                return with_receipts(current, applied)
+                op.earlier_context = _version_of_applied_write(applied[0], stored)
+                return with_receipts(stored, applied)
             if write_id.age_us and not self._archive.covers_writes_since(
                 key, receipts, now - write_id.age_us
             ):
                 return _FORGOTTEN
-        result = apply_write(current, request, stamp, now, self._config)
+        result = apply_write(stored, request, stamp, now, self._config)
         if isinstance(result, Refusal) or (write_id is None and not receipts):
             return result
         if write_id is not None:
             dot = result.siblings[0].actor, stamp.seq
             receipts = (*receipts, issue_receipt(receipts, write_id, dot, now))
         result = with_receipts(result, receipts)
-        self._archive.archive_dropped(key, current.receipts, result.receipts)
+        self._archive.archive_dropped(key, stored.receipts, result.receipts)
         return result
 
     def on_persisted(self, operation_id: int, replica: NodeId) -> None:

@@ -52,9 +52,9 @@ class ReplacedDisks:
         name = claim.name
         if claim.is_forcibly_removed:
             self._previous_disks.pop(name, None)
-        elif _left_after_drain(claim):
+        elif _has_left_after_drain(claim):
             self._recovered.add(name)
-        elif claim.disk > (old.disk or old.epoch) and not _left_after_drain(old):
+        elif claim.disk > (old.disk or old.epoch) and not _has_left_after_drain(old):
             self._previous_disks.setdefault(name, old.disk)
             self._recovered.discard(name)
 
@@ -72,7 +72,7 @@ class ReplacedDisks:
         self._recovered.clear()
         return True
 
-    def claim_to_persist(self, claim: Claim) -> Claim:
+    def member_record_to_persist(self, claim: Claim) -> Claim:
         """Return the version of a membership record that should be saved to disk.
 
         If the member is still tracked as having a new disk, the saved record refers to its old
@@ -115,16 +115,16 @@ class DiskCommitCounts:
         reported = self._reported.get(claim.name)
         return reported.highest if reported is not None and reported.disk == claim.disk else 0
 
-    def commit_count_before_restart(self, claim: Claim) -> int:
+    def commit_count_before_restart(self, member: Claim) -> int:
         """Return the highest disk commit count that a member reported before its latest restart, or
         0 if none is known.
 
-        The membership record `claim` identifies the member, its disk and that restart.
+        The membership record `member` identifies the member, its disk and that restart.
         """
-        reported = self._reported.get(claim.name)
-        if reported is None or reported.disk != claim.disk or reported.epoch > claim.epoch:
+        reported = self._reported.get(member.name)
+        if reported is None or reported.disk != member.disk or reported.epoch > member.epoch:
             return 0
-        return reported.earlier if reported.epoch == claim.epoch else reported.highest
+        return reported.earlier if reported.epoch == member.epoch else reported.highest
 
     def record_commits(self, claim: Claim, commit_count: int) -> None:
         """Record a commit count that a member reported."""
@@ -139,6 +139,6 @@ class DiskCommitCounts:
             reported.highest = commit_count
 
 
-def _left_after_drain(claim: Claim) -> bool:
+def _has_left_after_drain(member: Claim) -> bool:
     """Return whether the member left after transferring all of its data to other nodes."""
-    return claim.state is MemberState.LEFT and claim.draining
+    return member.state is MemberState.LEFT and member.draining

@@ -30,7 +30,7 @@ CONFLICT_MARGIN_US: Final = 2 * SECOND
 """Time by which a conflict outlasts the longest delay between join attempts, in microseconds."""
 
 
-def format_founders_flags(founders: tuple[NodeId, ...]) -> str:
+def format_voter_cli_flags(founders: tuple[NodeId, ...]) -> str:
     """Return the command-line options that correspond to a list of voters."""
     if not founders:
         return "an architecture other than majority"
@@ -89,9 +89,9 @@ class FoundingVoters:
 
         self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
 
-    def differs_from_peer(self, view: PushPull) -> bool:
+    def differs_from_peer(self, peer_state: PushPull) -> bool:
         """Return whether the sender of a push/pull message has a different list of voters."""
-        return view.founders is not None and view.founders != self.names
+        return peer_state.founders is not None and peer_state.founders != self.names
 
     def verify_peer_checksum(self, checksum: int, sender: NodeId) -> bool:
         """Return whether the sender's list of voters is compatible with this node's list, by
@@ -99,7 +99,7 @@ class FoundingVoters:
         """
         if checksum in (0, self.checksum):
             return True
-        self.record_conflict(sender)
+        self.record_voter_mismatch(sender)
         return False
 
     def record_matching_voters(self, view: PushPull, sender: NodeId) -> None:
@@ -110,13 +110,13 @@ class FoundingVoters:
         if view.established and view.founders:
             self.peer_established = True
 
-    def record_conflict(self, name: NodeId) -> None:
+    def record_voter_mismatch(self, peer: NodeId) -> None:
         """Remember that a node has a different list of voters."""
-        self._conflicts.pop(name, None)
+        self._conflicts.pop(peer, None)
         if len(self._conflicts) >= CONFLICTS_MAX:
             del self._conflicts[next(iter(self._conflicts))]
         lifetime_us = self._out.config.membership.reconnect_max_us + CONFLICT_MARGIN_US
-        self._conflicts[name] = self._out.now + lifetime_us
+        self._conflicts[peer] = self._out.now + lifetime_us
 
     def conflicting_nodes(self) -> tuple[NodeId, ...]:
         """Return the nodes that recently reported a different list of voters."""
@@ -130,8 +130,8 @@ class FoundingVoters:
         self, source_label: str, other_founders: tuple[NodeId, ...]
     ) -> None:
         self._out.halt(
-            f"{self._out.name} was started with {format_founders_flags(self.names)}, but {source_label} uses "
-            f"{format_founders_flags(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
+            f"{self._out.name} was started with {format_voter_cli_flags(self.names)}, but {source_label} uses "
+            f"{format_voter_cli_flags(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
             "with the cluster's options; a node that isn't a founder joins without a vote",
             failed=True,
             kind="founders-differ",

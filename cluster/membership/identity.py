@@ -97,7 +97,7 @@ class ClusterIdentity:
         if self.knows_no_peers:
             self._out.identity = NEWCOMER + self._out.identity[1:]
 
-    def accepts(self, packet: Packet) -> bool:
+    def accepts_other_cluster_id(self, packet: Packet) -> bool:
         """Return whether to accept a packet whose cluster ID differs from this node's ID.
 
         If the packet is accepted, this node keeps the lower of the two IDs.

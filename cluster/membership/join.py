@@ -27,7 +27,7 @@ NOTICE_INTERVAL_US = 200_000
 """Minimum interval between corrective messages to the same peer, in microseconds."""
 
 
-class ViewExchange:
+class MemberListSync:
     """The component that joins a cluster, exchanges member lists and reconnects to dead members."""
 
     def __init__(
@@ -51,7 +51,7 @@ class ViewExchange:
         self._notified_at: dict[NodeId, int] = {}
         self._refuted_at: dict[NodeId, int] = {}
         self._reconnector = Reconnector(out, config, members.roster, rng, self._try_reconnect)
-        members.on_accused = self._send_refutation
+        members.on_accused = self._send_own_member_record
         self.whole: Callable[[], bool] = lambda: False
         """Callback that returns whether this node has complete data for all of its partitions."""
         self._disks = members.disks
@@ -114,7 +114,7 @@ class ViewExchange:
 
     def _make_push_pull(self, *, is_reply: bool, is_join: bool, seed: Address) -> PushPull:
         return PushPull(
-            self._members.all_claims(),
+            self._members.all_records(),
             is_reply,
             is_join,
             seed,
@@ -178,7 +178,7 @@ class ViewExchange:
             self._out.send(
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
             )
-        elif self._shows_own_disk_outdated(body):
+        elif self._is_own_disk_outdated(body):
             self._members.halt_for_outdated_disk(sender)
             return
         else:
@@ -196,7 +196,7 @@ class ViewExchange:
         if body.whole and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
-    def _shows_own_disk_outdated(self, response: PushPull) -> bool:
+    def _is_own_disk_outdated(self, peer_state: PushPull) -> bool:
         """Return whether a peer's response shows that this node's disk is an outdated copy, such as
         a backup.
 
@@ -205,8 +205,8 @@ class ViewExchange:
         disks = self._disks
         # Earlier releases send only `known_commits`, which includes the counts of the current boot.
         return (
-            0 < disks.commits < response.known_commits
-            or 0 < disks.commits_at_boot < response.earlier_commits
+            0 < disks.commits < peer_state.known_commits
+            or 0 < disks.commits_at_boot < peer_state.earlier_commits
         )
 
     def reject_voter_mismatch(self, packet: Packet, view: PushPull, source: Address) -> None:
@@ -218,7 +218,7 @@ class ViewExchange:
             # An unrelated cluster has reached this address.
             self.reject_other_cluster(packet, source)
             return
-        founders.record_conflict(sender)
+        founders.record_voter_mismatch(sender)
         if not view.answer:
             address = next((c.gossip for c in view.claims if c.name == sender), source)
             answer = self._make_push_pull(is_reply=True, is_join=view.joins, seed=NOWHERE)
@@ -236,7 +236,7 @@ class ViewExchange:
             answer = PushPull((), answer=True, partitions=self._partitions)
             self._out.send(packet.sender, source, "datagram", answer)
 
-    def notify_superseded(self, newer_claim: Claim, source: Address) -> None:
+    def notify_replaced_process(self, newer_claim: Claim, source: Address) -> None:
         """Notify an old process that a newer process now uses the same node name. The old process
         then stops.
         """
@@ -256,7 +256,7 @@ class ViewExchange:
             answer = PushPull((member_record,), True, body.joins, partitions=self._partitions)
             self._out.send(packet.sender, address, "stream", answer)
         else:
-            self.notify_superseded(member_record, source)
+            self.notify_replaced_process(member_record, source)
 
     def notify_suspected(self, sender: NodeId, epoch: int) -> None:
         """Notify a sender that it is marked as suspect, dead or removed, so that the sender can
@@ -273,7 +273,7 @@ class ViewExchange:
         if self._try_acquire_rate_limit(self._notified_at, sender):
             self._out.send(sender, claim.gossip, "datagram", Gossip(), claims=(claim,))
 
-    def _send_refutation(self, peer: NodeId) -> None:
+    def _send_own_member_record(self, peer: NodeId) -> None:
         """Correct a peer that has outdated information about this node, by sending it this node's
         current membership record.
         """

@@ -31,7 +31,7 @@ class _SortedNames:
         return self._cached
 
 
-def _hash_claim(claim: Claim) -> int:
+def _hash_member_record(claim: Claim) -> int:
     """Return a 64-bit hash of the name, epoch, incarnation and state in a membership record."""
     row = " ".join(map(str, (claim.name, *claim.precedence_key))).encode()
     return int.from_bytes(hashlib.blake2b(row, digest_size=8).digest())
@@ -68,13 +68,13 @@ class MemberTable:
         self.version += 1
         self._view = None
         if old is not None and old.gossip != claim.gossip:
-            self._release_address(old)
+            self._unindex_address(old)
         self._name_by_address[claim.gossip] = name
         if old is None or old.on_ring != claim.on_ring:
             self._ring = None
         if old is None or old.state is not claim.state:
             self._update_state_lists(name, None if old is None else old.state, claim.state)
-        claim_hash = _hash_claim(claim)
+        claim_hash = _hash_member_record(claim)
         self._digest ^= claim_hash ^ self._hashes.get(name, 0)
         self._digest_text = ""
         self._hashes[name] = claim_hash
@@ -84,15 +84,15 @@ class MemberTable:
         claim = self.claims.pop(name)
         self.version += 1
         self._view = None
-        self._release_address(claim)
+        self._unindex_address(claim)
         self._up_to[MemberState.LEFT].discard(name)
         self._digest ^= self._hashes.pop(name)
         self._digest_text = ""
 
-    def _release_address(self, claim: Claim) -> None:
+    def _unindex_address(self, member: Claim) -> None:
         """Remove a member's address from the index, unless another member now uses that address."""
-        if self._name_by_address.get(claim.gossip) == claim.name:
-            del self._name_by_address[claim.gossip]
+        if self._name_by_address.get(member.gossip) == member.name:
+            del self._name_by_address[member.gossip]
 
     def _update_state_lists(self, name: NodeId, old: MemberState | None, new: MemberState) -> None:
         if name == self.me:
@@ -130,7 +130,7 @@ class MemberTable:
         """Return the name of the member with this gossip address, or None if there is none."""
         return self._name_by_address.get(address)
 
-    def all_claims(self) -> tuple[Claim, ...]:
+    def all_records(self) -> tuple[Claim, ...]:
         """Return all membership records, sorted by member name."""
         if self._view is None:
             self._view = tuple(claim for _, claim in sorted(self.claims.items()))

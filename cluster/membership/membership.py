@@ -173,11 +173,11 @@ class Membership:
         """Return the state of every known member, for a snapshot."""
         return tuple(
             KnownMember(c, self.since.get(c.name, 0), self.last_heard.get(c.name, 0))
-            for c in self.roster.all_claims()
+            for c in self.roster.all_records()
         )
 
-    def all_claims(self) -> tuple[Claim, ...]:
-        return self.roster.all_claims()
+    def all_records(self) -> tuple[Claim, ...]:
+        return self.roster.all_records()
 
     def record_round_trip(self, name: NodeId, took_us: int) -> None:
         """Record the round-trip time of a direct ping to a member."""
@@ -201,7 +201,7 @@ class Membership:
             if self.suspicions.refused_at:
                 self.suspicions.clear_refused_connection(name)
 
-    def record_commit_count(self, name: NodeId, commits: int) -> None:
+    def record_disk_commit_count(self, name: NodeId, commits: int) -> None:
         """Record how many disk commits a member has made, as reported in the packet that is being
         handled.
         """
@@ -225,16 +225,16 @@ class Membership:
                 claim = replace(claim, state=MemberState.SUSPECT)
             order, known = claim.precedence_key, old.precedence_key
             if order > known:
-                epoch_ok = claim.epoch == old.epoch or self._is_epoch_plausible(claim)
+                epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
                 if epoch_ok and self._may_replace_record(claim, old):
                     self._apply_update(claim, via, sender)
             elif order == known and claim.state is SUSPECT and claim.accuser:
                 self._confirm_suspicion(claim)
 
     def _add_member(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
-        if not re.match(NAME_PATTERN, claim.name) or not self._is_epoch_plausible(claim):
+        if not re.match(NAME_PATTERN, claim.name) or not self._is_boot_epoch_plausible(claim):
             return
-        if len(self.claims) >= MEMBERS_MAX and not self._try_make_space_for(claim):
+        if len(self.claims) >= MEMBERS_MAX and not self._try_free_member_slot(claim):
             return
         if claim.is_forcibly_removed:
             later = [
@@ -246,7 +246,7 @@ class Membership:
             claim = replace(claim, state=MemberState.SUSPECT)
         self._apply_update(claim, via, source)
 
-    def _try_make_space_for(self, newcomer: Claim) -> bool:
+    def _try_free_member_slot(self, newcomer: Claim) -> bool:
         """Try to make space in the member table for a new member, and return whether that
         succeeded.
 
@@ -266,7 +266,7 @@ class Membership:
         self._remove_member(name)
         return True
 
-    def _is_epoch_plausible(self, claim: Claim) -> bool:
+    def _is_boot_epoch_plausible(self, member: Claim) -> bool:
         """Return whether the boot epoch (process start time) in a membership update is plausible.
 
         An epoch far in the future results from a corrupt packet or a wrong clock on either node.
@@ -274,31 +274,34 @@ class Membership:
         If the member's own packet has the epoch in both its envelope and the update, that counts as
         twice.
         """
-        if claim.epoch <= self._out.now // MS + EPOCH_AHEAD_MS_MAX:
+        if member.epoch <= self._out.now // MS + EPOCH_AHEAD_MS_MAX:
             return True
-        boot = claim.name, claim.epoch
-        if boot == self._current_sender or self._unconfirmed_epochs.get(claim.name) == claim.epoch:
+        boot = member.name, member.epoch
+        if (
+            boot == self._current_sender
+            or self._unconfirmed_epochs.get(member.name) == member.epoch
+        ):
             return True
         if len(self._unconfirmed_epochs) >= MEMBERS_MAX:
             self._unconfirmed_epochs.clear()
-        self._unconfirmed_epochs[claim.name] = claim.epoch
+        self._unconfirmed_epochs[member.name] = member.epoch
         return False
 
-    def _may_replace_record(self, claim: Claim, old: Claim) -> bool:
+    def _may_replace_record(self, new: Claim, old: Claim) -> bool:
         """Return whether a newer membership record may replace the stored record.
 
         A member that is alive or suspect can't be declared permanently lost, because the operator
         may have acted on the minority side of a network partition. A member also can't return to an
         older disk.
         """
-        if claim.is_forcibly_removed:
+        if new.is_forcibly_removed:
             return old.state > MemberState.SUSPECT
-        return claim.disk >= old.disk or not (claim.disk or old.is_forcibly_removed)
+        return new.disk >= old.disk or not (new.disk or old.is_forcibly_removed)
 
     def _on_update_about_self(self, claim: Claim, source: NodeId) -> None:
         own = self.own_claim
         if claim.epoch > own.epoch:
-            if self._is_epoch_plausible(claim):
+            if self._is_boot_epoch_plausible(claim):
                 self._out.halt(
                     f"a newer process is running as {self.me} at {claim.gossip}. If "
                     f"{self.me} has moved there, no action is needed. If nothing is running "
@@ -327,7 +330,7 @@ class Membership:
         if claim.precedence_key > own.precedence_key:
             raised = replace(own, incarnation=claim.incarnation + 1)
             self._out.emit(SuspicionRefuted(raised.incarnation, claim.state, claim.accuser))
-            self._store_claim(raised)
+            self._store_member_record(raised)
             self.rumours.add(raised)
             self.health.adjust_score(+1, "refuted")
             self.on_accused(source)
@@ -376,7 +379,7 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.on_member_updated(claim, old)
-        self._store_claim(claim)
+        self._store_member_record(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
         if old is None or claim.epoch > old.epoch:
@@ -413,7 +416,7 @@ class Membership:
         for table in (self.since, self.last_heard):
             table.pop(name, None)
 
-    def _store_claim(self, claim: Claim) -> None:
+    def _store_member_record(self, claim: Claim) -> None:
         old = self.claims.get(claim.name)
         if old is None or old.state != claim.state or old.epoch != claim.epoch:
             self.since[claim.name] = self._out.now
@@ -449,7 +452,7 @@ class Membership:
             self.suspicions.extend_deadline(name, 2 * self._config.probe_period_us)
             return
         dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
-        self._out.swap_causes(self.suspicions.causing_fact_ids(name))
+        self._out.swap_causing_fact_ids(self.suspicions.causing_fact_ids(name))
         self._apply_update(dead, "timer", self.me)
 
     # --- departure ----------------------------------------------------------------------------
@@ -520,7 +523,7 @@ class Membership:
         is false, announce that it accepts partitions again.
         """
         own = self.own_claim
-        self._announce_own_claim(replace(own, incarnation=own.incarnation + 1, draining=draining))
+        self._gossip_own_record(replace(own, incarnation=own.incarnation + 1, draining=draining))
         self.on_ring_changed()
 
     def announce_addresses(self, gossip_address: Address, http_address: Address) -> None:
@@ -528,7 +531,7 @@ class Membership:
         own = self.own_claim
         if (own.gossip, own.http_address) == (gossip_address, http_address) or self.leaving:
             return
-        self._announce_own_claim(
+        self._gossip_own_record(
             replace(
                 own,
                 incarnation=own.incarnation + 1,
@@ -544,18 +547,18 @@ class Membership:
         empty disk.
         """
         self.leaving = True
-        self._announce_own_claim(replace(self.own_claim, state=MemberState.LEFT, draining=drained))
+        self._gossip_own_record(replace(self.own_claim, state=MemberState.LEFT, draining=drained))
 
-    def _announce_own_claim(self, claim: Claim) -> None:
-        self._store_claim(claim)
+    def _gossip_own_record(self, claim: Claim) -> None:
+        self._store_member_record(claim)
         self._out.emit(MemberChanged(claim, MemberState.ALIVE, "operator", self.me))
         self.rumours.add(claim)
 
-    def set_disk_epoch(self, disk_epoch: int) -> None:
+    def set_disk_creation_epoch(self, disk_epoch: int) -> None:
         """Record when this node's disk was first used, as a boot epoch. Peers receive the value in
         the node's membership record.
         """
-        self._store_claim(replace(self.own_claim, disk=disk_epoch))
+        self._store_member_record(replace(self.own_claim, disk=disk_epoch))
 
     def restore_members(self, claims: tuple[Claim, ...]) -> None:
         """Load the members that were saved before a restart as the initial view.
@@ -568,7 +571,7 @@ class Membership:
                 continue
             if claim.state is MemberState.SUSPECT:
                 claim = replace(claim, state=MemberState.ALIVE, accuser=NOBODY)
-            self._store_claim(claim)
+            self._store_member_record(claim)
             self._out.emit(MemberChanged(claim, None, "boot", self.me))
             if claim.state is MemberState.DEAD:
                 self._out.set_timer(

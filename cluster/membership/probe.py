@@ -49,7 +49,7 @@ class Probe(Struct):
     """The members that responded with a nack."""
 
 
-class ProxyPing(Struct):
+class IndirectPing(Struct):
     """A ping that this node sent on behalf of another node."""
 
     requester: NodeId
@@ -75,7 +75,7 @@ class Prober:
         self._probes: dict[int, Probe] = {}
         self._running: dict[NodeId, int] = {}
         """Number of the probe in progress for each member."""
-        self._proxy_pings: dict[int, ProxyPing] = {}
+        self._proxy_pings: dict[int, IndirectPing] = {}
 
     def tick(self) -> None:
         """Probe the next member in the round, and schedule the next probe."""
@@ -155,29 +155,29 @@ class Prober:
     def on_ping(self, ping: Ping, sender: NodeId, source: Address) -> None:
         """Acknowledge a ping, unless it is meant for a node that previously had this address."""
         if ping.target == self._members.me:
-            self._members.record_commit_count(sender, ping.commits)
+            self._members.record_disk_commit_count(sender, ping.commits)
             ack = Ack(ping.number, ping.target, self._members.disks.commits)
             self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Ping a member on behalf of a node that can't reach it."""
         if len(self._proxy_pings) >= PROXY_PINGS_MAX:
-            self._pop_proxy_ping(next(iter(self._proxy_pings)))
+            self._pop_indirect_ping(next(iter(self._proxy_pings)))
         self._number += 1
         number = self._number
-        self._proxy_pings[number] = ProxyPing(sender, request.number, request.target)
+        self._proxy_pings[number] = IndirectPing(sender, request.number, request.target)
         self._send_ping(number, request.target, request.address)
         if request.nack:
             due = self._out.now + self._config.nack_after_us
             self._out.set_timer(("nack", str(number)), due)
 
-    def _pop_proxy_ping(self, ping_id: int) -> ProxyPing | None:
+    def _pop_indirect_ping(self, ping_id: int) -> IndirectPing | None:
         proxied = self._proxy_pings.pop(ping_id, None)
         if proxied is not None:
             self._out.cancel_timer(("nack", str(ping_id)))
         return proxied
 
-    def on_proxy_ping_timeout(self, ping_id: int) -> None:
+    def on_indirect_ping_timeout(self, ping_id: int) -> None:
         """Handle the timeout of a ping that was sent on behalf of another node, by sending that
         node a negative acknowledgement. If the target responds later, its response is still
         forwarded.
@@ -186,17 +186,17 @@ class Prober:
         if proxied is not None:
             self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
 
-    def _send_to_requester(self, proxied: ProxyPing, response: Ack | Nack) -> None:
-        if proxied.requester in self._members.claims:
-            address = self._members.address(proxied.requester)
-            self._out.send(proxied.requester, address, "datagram", response, about=proxied.target)
+    def _send_to_requester(self, ping: IndirectPing, response: Ack | Nack) -> None:
+        if ping.requester in self._members.claims:
+            address = self._members.address(ping.requester)
+            self._out.send(ping.requester, address, "datagram", response, about=ping.target)
 
     def on_ack(self, ack: Ack, sender: NodeId) -> None:
         """Handle the response to a ping, and complete the probe. If the ping was sent on behalf of
         another node, forward the response to that node instead.
         """
-        self._members.record_commit_count(sender, ack.commits)
-        proxied = self._pop_proxy_ping(ack.number)
+        self._members.record_disk_commit_count(sender, ack.commits)
+        proxied = self._pop_indirect_ping(ack.number)
         if proxied is not None:
             self._send_to_requester(proxied, Ack(proxied.number, ack.target))
             return
@@ -242,7 +242,7 @@ class Prober:
         waited_us = self._out.now - probe.started
         missed = self._out.emit(ProbeMissed(probe.target, waited_us, selected), probe.cause)
         probe.cause = (missed.id,)
-        self._out.swap_causes(probe.cause)
+        self._out.swap_causing_fact_ids(probe.cause)
         for helper in selected:
             self._out.send(
                 helper,
@@ -267,7 +267,7 @@ class Prober:
         if timer_lag_us > self._config.stall_us:
             self.probe(probe.target)
             return
-        self._out.swap_causes(probe.cause)
+        self._out.swap_causing_fact_ids(probe.cause)
         self._update_local_health(probe)
         self._members.mark_suspect(probe.target)
 

@@ -18,26 +18,26 @@ from cluster.values.receipts import (
     Receipts,
     find_receipts,
     issue_receipt,
-    join_receipts,
+    merge_receipts,
     trim_receipts,
 )
 
 
-def has_receipt(receipts: Receipts, request: RoomRequest) -> bool:
+def is_already_applied(receipts: Receipts, request: RoomRequest) -> bool:
     """Return whether `receipts` show that an attempt of a request has been applied."""
     return request.write_id is not None and bool(find_receipts(receipts, request.write_id))
 
 
-def add_receipt(receipts: Receipts, request: RoomRequest, now: int) -> Receipts:
+def add_dedup_receipt(receipts: Receipts, request: RoomRequest, now: int) -> Receipts:
     """Return `receipts` with a receipt for a request, if the request has an identity."""
     if request.write_id is None:
         return receipts
     found = find_receipts(receipts, request.write_id)
     added = found or (issue_receipt(receipts, request.write_id, ("", 0), now),)
-    return trim_receipts(join_receipts(receipts, added))
+    return trim_receipts(merge_receipts(receipts, added))
 
 
-class CallReceipts:
+class CallDeduplicator:
     """The receipts and recent replies of one running room."""
 
     def __init__(self, receipts: Receipts = ()) -> None:
@@ -53,7 +53,7 @@ class CallReceipts:
         """Return whether the room has applied an attempt of a request."""
         if request.write_id is None:
             return False
-        return request.write_id.write in self._replies or has_receipt(self.receipts, request)
+        return request.write_id.write in self._replies or is_already_applied(self.receipts, request)
 
     def cached_reply(self, request: RoomRequest) -> bytes | None:
         """Return the reply to an earlier attempt of a request, or None if it isn't available."""
@@ -70,7 +70,7 @@ class CallReceipts:
         write_id = request.write_id
         if write_id is None or not (state_changed or write_id.age_us):
             return
-        self.receipts = add_receipt(self.receipts, request, now)
+        self.receipts = add_dedup_receipt(self.receipts, request, now)
         self.must_save = self.must_save or (durable and write_id.age_us > 0)
         self._replies[write_id.write] = reply if len(reply) <= ROOM_REPLY_BYTES_MAX else None
         if len(self._replies) > ROOM_REPLIES_MAX:
@@ -78,4 +78,4 @@ class CallReceipts:
 
     def merge(self, receipts: Receipts) -> None:
         """Add the receipts of a state that has been merged into the room's state."""
-        self.receipts = trim_receipts(join_receipts(self.receipts, receipts))
+        self.receipts = trim_receipts(merge_receipts(self.receipts, receipts))

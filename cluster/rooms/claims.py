@@ -40,7 +40,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import Behaviour, UnknownMessageError
-from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
+from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt, is_already_applied
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import (
     HasPendingWork,
@@ -56,7 +56,7 @@ from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.receipts import Receipts, join_receipts, trim_receipts
+from cluster.values.receipts import Receipts, merge_receipts, trim_receipts
 from cluster.values.room_jobs import JobResult
 from cluster.values.rooms import (
     CONTENT_TYPE,
@@ -71,7 +71,7 @@ from cluster.values.snapshot import RoomRow
 from cluster.values.versions import EMPTY, Context, Versions, join_contexts
 
 
-class ReceivedRoom(Struct, frozen=True):
+class ReceivedHandoff(Struct, frozen=True):
     """A room that another node has handed off to this node. The sender is still waiting for an
     acknowledgement.
     """
@@ -80,7 +80,7 @@ class ReceivedRoom(Struct, frozen=True):
     sender: NodeId
 
 
-class RoomClaim(Struct):
+class RoomAcquisition(Struct):
     """The state of this node's attempt to become the owner of a room."""
 
     name: str
@@ -97,7 +97,7 @@ class RoomClaim(Struct):
     last_error: str = ""
     """Reason that the last attempt failed."""
     queue: deque[QueuedMessage] = field(default_factory=deque)
-    handoffs: list[ReceivedRoom] = []
+    handoffs: list[ReceivedHandoff] = []
     inherited_state: Any = None
     """The state that a crashed process left, for rooms with `keep="heir"`."""
     recalled_at: int = 0
@@ -118,7 +118,7 @@ class RoomClaim(Struct):
     """The receipts in the room's record, as the current attempt read it."""
 
 
-class ClaimedRoom(Struct, frozen=True):
+class AcquiredRoom(Struct, frozen=True):
     """The data that is needed to start a room, such as its state and fencing token. The room starts
     after this node has been recorded as its owner.
     """
@@ -129,12 +129,12 @@ class ClaimedRoom(Struct, frozen=True):
     previous_token: Token
     state: Any
     context: Context
-    handoffs: tuple[ReceivedRoom, ...]
+    handoffs: tuple[ReceivedHandoff, ...]
     """The handoffs that have been merged into `state`."""
     receipts: Receipts = ()
 
 
-class RoomClaims:
+class RoomAcquirer:
     """Makes this node the owner of rooms, so that they can run here. At most `claims_parallel`
     attempts are active at a time.
     """
@@ -145,7 +145,7 @@ class RoomClaims:
         self._runner = runner
         self._config = runner.config
         self.user_rooms = UserRooms(out, runner)
-        self.open: dict[str, RoomClaim] = {}
+        self.open: dict[str, RoomAcquisition] = {}
         self._active: set[str] = set()
         self._ready: deque[str] = deque()
         """Names of the claims that are waiting for a slot, in arrival order."""
@@ -161,7 +161,7 @@ class RoomClaims:
         reason: StartReason,
         *,
         messages: tuple[QueuedMessage, ...] = (),
-        received: ReceivedRoom | None = None,
+        received: ReceivedHandoff | None = None,
         inherited_state: Any = None,
         highest_token: int = 0,
     ) -> None:
@@ -170,7 +170,7 @@ class RoomClaims:
         """
         claim = self.open.get(room)
         if claim is None:
-            claim = self.open[room] = RoomClaim(room, reason, self._out.now)
+            claim = self.open[room] = RoomAcquisition(room, reason, self._out.now)
             claim.skip_read = received is not None and not received.handoff.again
         if inherited_state is not None:
             claim.inherited_state = inherited_state
@@ -187,13 +187,13 @@ class RoomClaims:
         if claim.step == "waiting" and claim.due <= self._out.now:
             self._start_attempt(claim)
 
-    def _start_attempt(self, claim: RoomClaim) -> None:
+    def _start_attempt(self, claim: RoomAcquisition) -> None:
         if (
             claim.name not in self._active
             and self._count_other_acquisitions(claim) >= self._config.claims_parallel
         ):
             claim.step = "waiting"
-            self._enqueue(claim)
+            self._queue_acquisition(claim)
             return
         self._active.add(claim.name)
         if claim.skip_read and len(claim.handoffs) == 1:
@@ -203,7 +203,7 @@ class RoomClaims:
         else:
             self._read_room_record(claim)
 
-    def _count_other_acquisitions(self, claim: RoomClaim) -> int:
+    def _count_other_acquisitions(self, claim: RoomAcquisition) -> int:
         """Return how many other rooms are being acquired, for checking whether the concurrency
         limit lets `claim` start.
 
@@ -215,18 +215,18 @@ class RoomClaims:
             return len(self._active)
         return sum(self.open[name].step != "bringing" for name in self._active)
 
-    def _read_room_record(self, claim: RoomClaim) -> None:
+    def _read_room_record(self, claim: RoomAcquisition) -> None:
         claim.number += 1
         claim.step = "reading"
         on_response = partial(self._on_record_read, claim, claim.number)
         self._runner.submit_to_store(GetRequest(room_key(claim.name)), on_response)
 
-    def _enqueue(self, claim: RoomClaim) -> None:
+    def _queue_acquisition(self, claim: RoomAcquisition) -> None:
         if not claim.queued:
             claim.queued = True
             self._ready.append(claim.name)
 
-    def _retry_with_backoff(self, claim: RoomClaim, reason: str = "") -> None:
+    def _retry_with_backoff(self, claim: RoomAcquisition, reason: str = "") -> None:
         """Abandon the current attempt and schedule another with exponential backoff."""
         claim.last_error = reason or claim.last_error
         claim.tries += 1
@@ -255,7 +255,7 @@ class RoomClaims:
                 self._start_attempt(claim)
         self._starting = False
 
-    def abandon_acquisition(self, claim: RoomClaim, refusal: Refusal) -> None:
+    def abandon_acquisition(self, claim: RoomAcquisition, refusal: Refusal) -> None:
         """Stop trying to acquire a room, and reject the room's queued messages with `refusal`."""
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
@@ -266,21 +266,23 @@ class RoomClaims:
 
     # --- reading the room's record --------------------------------------------------------------
 
-    def _is_attempt_stale(self, claim: RoomClaim, attempt: int) -> bool:
+    def _is_attempt_superseded(self, claim: RoomAcquisition, attempt: int) -> bool:
         """Return whether an attempt to acquire a room is obsolete, because it was abandoned or a
         newer attempt replaced it. `attempt` identifies the attempt.
         """
         return claim.number != attempt or self.open.get(claim.name) is not claim
 
-    def _on_record_read(self, claim: RoomClaim, attempt: int, response: ClientResponse) -> None:
-        if self._is_attempt_stale(claim, attempt):
+    def _on_record_read(
+        self, claim: RoomAcquisition, attempt: int, response: ClientResponse
+    ) -> None:
+        if self._is_attempt_superseded(claim, attempt):
             return
         if not isinstance(response, ReadResponse):
             self._retry_with_backoff(claim, _failure_detail(response))
             return
         records = decode_checkpoints(response.versions.siblings)
         if not records:
-            self._discard_closed_handoffs(claim, response.versions.context)
+            self._drop_handoffs_of_closed_room(claim, response.versions.context)
         highest = max((c.token for c in records), default=NO_TOKEN)
         process = self._runner.running.get(claim.name)
         if self._needs_handoff_from_owner(claim, highest, process):
@@ -296,7 +298,9 @@ class RoomClaims:
         else:
             self._merge_and_take_ownership(claim, response.versions)
 
-    def _discard_closed_handoffs(self, claim: RoomClaim, delete_context: Context) -> None:
+    def _drop_handoffs_of_closed_room(
+        self, claim: RoomAcquisition, delete_context: Context
+    ) -> None:
         """Discard the received handoffs of a room that has since been closed.
 
         `delete_context` is the causal context of the delete that closed the room. A handoff is discarded
@@ -309,7 +313,7 @@ class RoomClaims:
                 ack = RoomHandoffAck(claim.name, handoff.token, NO_TOKEN)
                 self._members.send(received.sender, ack)
 
-    def _proves_room_missing(self, claim: RoomClaim, response: ReadResponse) -> bool:
+    def _proves_room_missing(self, claim: RoomAcquisition, response: ReadResponse) -> bool:
         """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
         room's key and found no record.
 
@@ -323,21 +327,21 @@ class RoomClaims:
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
     def _needs_handoff_from_owner(
-        self, claim: RoomClaim, owner_token: Token, process: RoomProcess | None
+        self, claim: RoomAcquisition, owner_token: Token, process: RoomProcess | None
     ) -> bool:
         if owner_token.node in ("", self._out.name) or owner_token == claim.stopped_token:
             return False
         if process is not None and owner_token <= process.token:
             return False
         handed_off = any(h.handoff.token == owner_token for h in claim.handoffs)
-        if handed_off or not self._runner.homes.holder_may_be_running(owner_token):
+        if handed_off or not self._runner.homes.token_holder_may_be_running(owner_token):
             return False
         # If the holder is unreachable, claim the room anyway after `bring_us`. The fencing token
         # makes a second process harmless, and an unavailable room is worse.
         claim.recalled_at = claim.recalled_at or self._out.now
         return self._out.now - claim.recalled_at < self._config.bring_us
 
-    def _request_handoff(self, claim: RoomClaim, owner_token: Token) -> None:
+    def _request_handoff(self, claim: RoomAcquisition, owner_token: Token) -> None:
         claim.step = "bringing"
         claim.due = self._out.now + self._config.move_timeout_us
         self._members.send(NodeId(owner_token.node), RoomRecall(claim.name, owner_token))
@@ -351,7 +355,7 @@ class RoomClaims:
             claim.stopped_token = owner_token
             self._read_room_record(claim)
 
-    def on_handoff(self, received: ReceivedRoom) -> None:
+    def on_handoff(self, received: ReceivedHandoff) -> None:
         """Handle a room handoff from another node, whether or not this node requested it."""
         name = received.handoff.room
         claim = self.open.get(name)
@@ -361,7 +365,7 @@ class RoomClaims:
 
     # --- writing the claim ----------------------------------------------------------------------
 
-    def _merge_and_take_ownership(self, claim: RoomClaim, versions: Versions) -> None:
+    def _merge_and_take_ownership(self, claim: RoomAcquisition, versions: Versions) -> None:
         """Merge all known states of the room, and write a record that makes this node the room's
         owner. The record has a higher fencing token than all earlier records.
         """
@@ -389,10 +393,12 @@ class RoomClaims:
             context = join_contexts(context, received.handoff.context)
         token = self._next_fencing_token(claim.name, max(superseded, Token(claim.token_floor)))
         merged = tuple(claim.handoffs)
-        receipts = self._initial_receipts(claim)
-        claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, merged, receipts)
+        receipts = self._merged_dedup_receipts(claim)
+        claimed = AcquiredRoom(
+            behaviour, newest, token, superseded, None, context, merged, receipts
+        )
         if isinstance(behaviour, JsonBehaviour):
-            self._prepare_user_room(claim, behaviour, claimed, records)
+            self._init_user_defined_room(claim, behaviour, claimed, records)
             return
         try:
             state = self._initial_state(claim, claimed, records)
@@ -406,26 +412,26 @@ class RoomClaims:
             return
         self._write_ownership_record(claim, replace(claimed, state=state))
 
-    def _ack_duplicate_requests(self, claim: RoomClaim) -> None:
+    def _ack_duplicate_requests(self, claim: RoomAcquisition) -> None:
         """Respond to the `open` and `close` requests that were applied before the room stopped, so
         that a late attempt doesn't open the room again.
         """
         for message in list(claim.queue):
             request = message.request
-            if request.act in ("open", "close") and has_receipt(claim.receipts, request):
+            if request.act in ("open", "close") and is_already_applied(claim.receipts, request):
                 claim.queue.remove(message)
                 self._runner.respond(message.caller, RoomResponse(b"", self._out.name))
 
-    def _initial_receipts(self, claim: RoomClaim) -> Receipts:
+    def _merged_dedup_receipts(self, claim: RoomAcquisition) -> Receipts:
         """Return the receipts of the states that a claim merges, and of its first `open` request."""
         receipts = claim.receipts
         for received in claim.handoffs:
-            receipts = trim_receipts(join_receipts(receipts, received.handoff.receipts))
+            receipts = trim_receipts(merge_receipts(receipts, received.handoff.receipts))
         opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
-        return receipts if opener is None else add_receipt(receipts, opener, self._out.now)
+        return receipts if opener is None else add_dedup_receipt(receipts, opener, self._out.now)
 
     def _newest_checkpoint_or_reject(
-        self, claim: RoomClaim, records: list[Checkpoint], context: Context
+        self, claim: RoomAcquisition, records: list[Checkpoint], context: Context
     ) -> Checkpoint | None:
         """Return the stored record that determines the room's kind and its durability setting.
 
@@ -453,7 +459,9 @@ class RoomClaims:
             self.abandon_acquisition(claim, Refusal(404, "no such room", reason))
         return newest
 
-    def _reject_quarantined(self, claim: RoomClaim, record: Checkpoint, context: Context) -> None:
+    def _reject_quarantined(
+        self, claim: RoomAcquisition, record: Checkpoint, context: Context
+    ) -> None:
         """Reject the messages for a room that was stopped because it kept failing (quarantined). A
         `close` request is still accepted, and deletes the room's record.
         """
@@ -473,7 +481,7 @@ class RoomClaims:
                 self._runner.respond(closer.caller, result)
 
         if closers:
-            receipts = add_receipt(claim.receipts, closers[0].request, self._out.now)
+            receipts = add_dedup_receipt(claim.receipts, closers[0].request, self._out.now)
             delete = DeleteRequest(room_key(claim.name), context, receipts=receipts)
             self._runner.submit_to_store(delete, on_deleted)
 
@@ -485,7 +493,7 @@ class RoomClaims:
         return Token(number, self._out.name, self._out.epoch)
 
     def _initial_state(
-        self, claim: RoomClaim, claimed: ClaimedRoom, records: list[Checkpoint]
+        self, claim: RoomAcquisition, claimed: AcquiredRoom, records: list[Checkpoint]
     ) -> Any:
         behaviour = claimed.behaviour
         blobs = [c.state for c in records if c.state is not None]
@@ -498,11 +506,11 @@ class RoomClaims:
             return behaviour.init(claimed.newest.argument, callback_context).state
         return reduce(behaviour.merge, states)
 
-    def _prepare_user_room(
+    def _init_user_defined_room(
         self,
-        claim: RoomClaim,
+        claim: RoomAcquisition,
         behaviour: JsonBehaviour,
-        claimed: ClaimedRoom,
+        claimed: AcquiredRoom,
         records: list[Checkpoint],
     ) -> None:
         """Compute the first state of a user-defined room, and then record this node as the room's
@@ -523,9 +531,9 @@ class RoomClaims:
             self.user_rooms.submit_init_job(
                 behaviour, record.keep, context, record.argument, on_result
             )
-        self._release_slot_during_job(claim)
+        self._release_concurrency_slot(claim)
 
-    def _release_slot_during_job(self, claim: RoomClaim) -> None:
+    def _release_concurrency_slot(self, claim: RoomAcquisition) -> None:
         """Let other rooms start while this room waits for its user-defined code to run. The room
         stops counting toward the limit on concurrent starts, so a slow worker doesn't delay
         built-in rooms.
@@ -535,9 +543,9 @@ class RoomClaims:
         self._start_queued_attempts()
 
     def _on_initial_state_ready(
-        self, claim: RoomClaim, attempt: int, claimed: ClaimedRoom, result: JobResult
+        self, claim: RoomAcquisition, attempt: int, claimed: AcquiredRoom, result: JobResult
     ) -> None:
-        if self._is_attempt_stale(claim, attempt):
+        if self._is_attempt_superseded(claim, attempt):
             return
         if result.state is not None:
             self._active.add(claim.name)
@@ -553,8 +561,12 @@ class RoomClaims:
             record = replace(claimed.newest, failed=True, reason=reason)
             self.user_rooms.quarantine(claim.name, record, claimed.context)
 
-    def _try_merge_user_states(
-        self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
+    def _try_merge_checkpoints(
+        self,
+        claim: RoomAcquisition,
+        process: RoomProcess,
+        records: list[Checkpoint],
+        context: Context,
     ) -> bool:
         """Merge the states from other instances of a user-defined room into the instance on this
         node.
@@ -575,7 +587,7 @@ class RoomClaims:
         number = claim.number
 
         def on_result(result: JobResult) -> None:
-            if self._is_attempt_stale(claim, number):
+            if self._is_attempt_superseded(claim, number):
                 return
             if result.state is None or self._runner.running.get(claim.name) is not process:
                 self._retry_with_backoff(claim, result.detail)
@@ -586,10 +598,10 @@ class RoomClaims:
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
         self.user_rooms.submit_merge_job(process.pending.behaviour, claim.name, states, on_result)
-        self._release_slot_during_job(claim)
+        self._release_concurrency_slot(claim)
         return False
 
-    def _write_ownership_record(self, claim: RoomClaim, claimed: ClaimedRoom) -> None:
+    def _write_ownership_record(self, claim: RoomAcquisition, claimed: AcquiredRoom) -> None:
         claim.step = "writing"
         blob = claimed.behaviour.checkpoint(claimed.state)
         keep, argument = claimed.newest.keep, claimed.newest.argument
@@ -602,13 +614,13 @@ class RoomClaims:
 
     def _on_ownership_written(
         self,
-        claim: RoomClaim,
+        claim: RoomAcquisition,
         attempt: int,
-        claimed: ClaimedRoom,
+        claimed: AcquiredRoom,
         size_bytes: int,
         response: ClientResponse,
     ) -> None:
-        if self._is_attempt_stale(claim, attempt):
+        if self._is_attempt_superseded(claim, attempt):
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             self._retry_with_backoff(claim, _failure_detail(response))
@@ -631,7 +643,7 @@ class RoomClaims:
             size=size_bytes,
             queue=claim.queue,
             handoffs=[(h.sender, h.handoff.token, False) for h in claimed.handoffs],
-            calls=CallReceipts(claimed.receipts),
+            calls=CallDeduplicator(claimed.receipts),
         )
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
@@ -655,7 +667,11 @@ class RoomClaims:
         self._start_queued_attempts()
 
     def _merge_into_running_room(
-        self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
+        self,
+        claim: RoomAcquisition,
+        process: RoomProcess,
+        records: list[Checkpoint],
+        context: Context,
     ) -> None:
         """Merge the states of a room's other instances into the instance that runs on this node. If
         necessary, this instance also takes a higher fencing token.
@@ -664,7 +680,7 @@ class RoomClaims:
             self._retry_with_backoff(claim)
             return
         is_built_in = process.pending is None
-        if not is_built_in and not self._try_merge_user_states(claim, process, records, context):
+        if not is_built_in and not self._try_merge_checkpoints(claim, process, records, context):
             return
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
@@ -727,7 +743,7 @@ class RoomClaims:
             elif claim.step == "bringing" and claim.due <= now:
                 self._read_room_record(claim)
             elif claim.step == "waiting" and claim.due <= now:
-                self._enqueue(claim)
+                self._queue_acquisition(claim)
         self._start_queued_attempts()
         return bool(self.open)
 

@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.config import RoomsConfig
 from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
-from cluster.rooms.json_room import JsonBehaviour, JsonRoom, TookTooLongError, error_message
+from cluster.rooms.json_room import CallbackTimeoutError, JsonBehaviour, JsonRoom, error_message
 from cluster.undecodable import UNDECODABLE
 from cluster.values.room_jobs import JobFailure, JobResult, RoomJob, decode_result, failed_result
 
@@ -57,16 +57,16 @@ def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
     try:
         return decode_result(run_job_and_encode_result(behaviour, job))
     except UNDECODABLE as error:
-        return undecodable_job_result(error)
+        return job_result_for_decode_error(error)
 
 
-def undecodable_job_result(error: Exception) -> JobResult:
+def job_result_for_decode_error(error: Exception) -> JobResult:
     """Return a failed job result that reports that a room callback's output couldn't be decoded."""
     return failed_result("fatal", f"the callback's result is invalid: {error}")
 
 
 def _classify_failure(cause: BaseException | None) -> JobFailure:
-    if isinstance(cause, TookTooLongError):
+    if isinstance(cause, CallbackTimeoutError):
         return "timeout"
     return "fatal" if isinstance(cause, MemoryError) else "crashed"
 

@@ -28,7 +28,7 @@ from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN
 
 
-class Handoffs:
+class RoomHandoffs:
     """Moves running rooms from this node to the nodes that the ring assigns them to."""
 
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
@@ -52,7 +52,7 @@ class Handoffs:
         if process.name not in self._moving:
             self._queued.setdefault(process.name)
 
-    def queue_misplaced_rooms(self) -> None:
+    def queue_rooms_to_rebalance(self) -> None:
         """Recompute which rooms must move to another node. Call this method whenever the assignment
         of rooms to nodes may have changed.
         """

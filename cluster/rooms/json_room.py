@@ -170,14 +170,14 @@ def _json_sort_key(value: Any) -> tuple[int, Any, bytes]:
             return 5, 0, text
 
 
-class TookTooLongError(BaseException):
+class CallbackTimeoutError(BaseException):
     """Raised inside a room's method when it exceeds its time limit. `except Exception` doesn't
     catch it.
     """
 
 
 CallbackRunner = Callable[[Callable[[], Any]], Any]
-"""A function that calls its argument, and can interrupt that call with `TookTooLongError`."""
+"""A function that calls its argument, and can interrupt that call with `CallbackTimeoutError`."""
 
 
 class JsonBehaviour:
@@ -280,7 +280,7 @@ class JsonBehaviour:
         return CallbackResult(next_state, reply, tuple(room.timers), tuple(room.events))
 
     def _describe_error(self, error: BaseException) -> str:
-        kind = "" if isinstance(error, TookTooLongError) else f"{type(error).__name__}: "
+        kind = "" if isinstance(error, CallbackTimeoutError) else f"{type(error).__name__}: "
         return f"{kind}{error_message(error)[:MESSAGE_CHARS_MAX]}{self._source_location(error)}"
 
     def _source_location(self, error: BaseException) -> str:

@@ -11,7 +11,7 @@ from cluster.messages import (
     RoomRequest,
 )
 from cluster.rooms.behaviour import Behaviour, CallbackResult
-from cluster.rooms.call_receipts import CallReceipts
+from cluster.rooms.call_receipts import CallDeduplicator
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import (
@@ -137,7 +137,7 @@ class RoomProcess(Struct):
     """
     pending: PendingCallbacks | None = None
     """The pending callbacks of a user-defined room, or None for a built-in room."""
-    calls: CallReceipts = field(default_factory=CallReceipts)
+    calls: CallDeduplicator = field(default_factory=CallDeduplicator)
     """The receipts of the requests that `state` includes."""
 
     @property

@@ -270,7 +270,7 @@ def _handle_new_question(
         with_question(state, question),
         _encode({"question": ask.number}),
         wakes=(_question_deadline_timer(question, context),),
-        publish=(_encode({"asked": _question_view(question)}),),
+        publish=(_encode({"asked": _public_question_fields(question)}),),
     )
 
 
@@ -307,7 +307,7 @@ def _encode_answer_reply(correct: bool, score: int, *, is_repeat: bool) -> bytes
     return _encode({"right": correct, "score": score, "again": is_repeat})
 
 
-def _question_view(question: QuizQuestion) -> _QuestionView:
+def _public_question_fields(question: QuizQuestion) -> _QuestionView:
     return _QuestionView(question.number, question.text, question.choices, open=not question.closed)
 
 
@@ -318,7 +318,7 @@ def _scoreboard(state: Quiz) -> dict[str, object]:
         "right": state.correct_answer_count(),
         "players": len(state.players),
         "cheers": state.cheer_count(),
-        "question": None if state.question is None else _question_view(state.question),
+        "question": None if state.question is None else _public_question_fields(state.question),
     }
 
 

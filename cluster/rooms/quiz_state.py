@@ -167,11 +167,16 @@ def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
     )
 
 
-def _keep_latest_questions(by_question: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
+def _keep_latest_questions(
+    answers_by_question: dict[int, dict[str, bool]],
+) -> dict[int, dict[str, bool]]:
     """Return the recorded answers for only the most recent questions. The questions are chosen by
     number, which keeps merges commutative.
     """
-    return {number: by_question[number] for number in sorted(by_question)[-REMEMBERED_QUESTIONS:]}
+    return {
+        number: answers_by_question[number]
+        for number in sorted(answers_by_question)[-REMEMBERED_QUESTIONS:]
+    }
 
 
 class _StoredProcessCounts(Struct, frozen=True, array_like=True):

@@ -82,7 +82,7 @@ class RoomPlacement:
         """Return whether the named member is alive or only suspect."""
         return self._members.is_alive_or_suspect(name)
 
-    def holder_may_be_running(self, token: Token) -> bool:
+    def token_holder_may_be_running(self, token: Token) -> bool:
         """Return whether the room process that holds the fencing token `token` might still be
         running. That is possible if its node is reachable and hasn't restarted.
         """

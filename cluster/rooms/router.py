@@ -74,7 +74,7 @@ def _may_resend(request: RoomRequest) -> bool:
     return request.again or request.act in ("open", "close")
 
 
-class _ListQuery(Struct):
+class _RoomListQuery(Struct):
     """A pending query that collects the list of running rooms from all members."""
 
     request_id: RequestId
@@ -102,7 +102,7 @@ class RoomRouter:
         self._homes = placement
         self._runner = runner
         self._calls: dict[int, OpenCall] = {}
-        self._queries: dict[int, _ListQuery] = {}
+        self._queries: dict[int, _RoomListQuery] = {}
         self._fences: dict[str, Token] = {}
         self.on_here: Callable[[Caller, RoomRequest, Token], None] = lambda _c, _r, _t: None
         """Callback that handles a call for a room whose home is this node."""
@@ -198,7 +198,7 @@ class RoomRouter:
         if token > self._fences.get(room, NO_TOKEN):
             self._fences[room] = token
 
-    def _on_target_lost(self, call_id: int, call: OpenCall) -> None:
+    def _on_target_node_lost(self, call_id: int, call: OpenCall) -> None:
         """Handle the failure of the node that received a call. Retry if that is safe, and otherwise
         report an unknown outcome.
         """
@@ -221,7 +221,7 @@ class RoomRouter:
                 if call.retry_at <= now:
                     self._route_call(number, call)
             elif call.sent_to != self._out.name and not self._homes.is_reachable(call.sent_to):
-                self._on_target_lost(number, call)
+                self._on_target_node_lost(number, call)
         for query in list(self._queries.values()):
             # A member that has left runs no rooms. The query doesn't wait for a dead member but
             # reports it as silent, because no other node might list its rooms yet.
@@ -252,7 +252,7 @@ class RoomRouter:
         unasked = frozenset(self._members.peers(MemberState.DEAD)) - set(others)
         rows = [(self._out.name, row) for row in self.rows()]
         deadline = self._out.now + SURVEY_US
-        self._queries[number] = query = _ListQuery(
+        self._queries[number] = query = _RoomListQuery(
             request_id, deadline, set(others), unasked, [self._out.name], rows
         )
         for name in others:
@@ -260,7 +260,7 @@ class RoomRouter:
         if not others:
             self._finish_query(query)
 
-    def on_room_list(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
+    def on_room_list_response(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
         query = self._queries.get(number)
         if query is None or sender not in query.pending:
             return
@@ -270,7 +270,7 @@ class RoomRouter:
         if not query.pending:
             self._finish_query(query)
 
-    def _finish_query(self, query: _ListQuery) -> None:
+    def _finish_query(self, query: _RoomListQuery) -> None:
         self._queries = {n: entry for n, entry in self._queries.items() if entry is not query}
         rows = sorted(query.rows, key=lambda entry: (entry[1].room, entry[0]))
         # A member that is considered dead might only be partitioned, and still run rooms for other

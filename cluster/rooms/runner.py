@@ -33,7 +33,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
-from cluster.rooms.call_receipts import CallReceipts, add_receipt
+from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
 from cluster.rooms.process import (
     Caller,
     HasPendingWork,
@@ -384,7 +384,7 @@ class RoomRunner:
         )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
-        process.state, process.calls = process.saved_state, CallReceipts(process.calls.saved)
+        process.state, process.calls = process.saved_state, CallDeduplicator(process.calls.saved)
         for waiter in waiting:
             self.respond(waiter.caller, Refusal(413, "room full", detail))
         self.restore_timers(process)
@@ -416,7 +416,7 @@ class RoomRunner:
                 process.stored = True
                 self._out.emit(NameClaimed(process.name, token, process.previous_token))
                 self._acknowledge_handoffs(process)
-            if self._out.may_trace():
+            if self._out.try_use_trace_budget():
                 fact = RoomCheckpointed(process.name, token, size, len(waiters))
                 self._out.emit(fact)
             self.publish(process, events)
@@ -479,7 +479,9 @@ class RoomRunner:
         if process.writing or process.close_request is None:
             return
         context = join_contexts(process.context, process.unmerged_context)
-        receipts = add_receipt(process.calls.receipts, process.close_request.request, self._out.now)
+        receipts = add_dedup_receipt(
+            process.calls.receipts, process.close_request.request, self._out.now
+        )
         delete = DeleteRequest(room_key(process.name), context, receipts=receipts)
         process.writing = True
         self.submit_to_store(delete, partial(self._on_record_deleted, process))

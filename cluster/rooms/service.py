@@ -30,9 +30,9 @@ from cluster.messages import (
     RoomWatch,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.claims import ReceivedRoom, RoomClaims, make_redirect_refusal
+from cluster.rooms.claims import ReceivedHandoff, RoomAcquirer, make_redirect_refusal
 from cluster.rooms.execution import WorkerBehaviour
-from cluster.rooms.handoff import Handoffs
+from cluster.rooms.handoff import RoomHandoffs
 from cluster.rooms.process import Caller, QueuedMessage, RoomProcess
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
@@ -101,10 +101,10 @@ class RoomService:
         runner = self.runner = RoomRunner(
             out, config.rooms, members, coordinator, self.homes, self.registry
         )
-        self.claims = RoomClaims(out, members, runner)
+        self.claims = RoomAcquirer(out, members, runner)
         self._jobs = self.claims.user_rooms.jobs
         self._failures = self.claims.user_rooms.failures
-        self.handoffs = Handoffs(out, members, runner)
+        self.handoffs = RoomHandoffs(out, members, runner)
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
         self._crashed_states: CrashedRoomStates[Any] = CrashedRoomStates(config.rooms)
@@ -223,7 +223,7 @@ class RoomService:
         for name in conflicts:
             if name in self.running_processes:
                 self._resolve_owner_conflict(self.running_processes[name])
-        self.handoffs.queue_misplaced_rooms()
+        self.handoffs.queue_rooms_to_rebalance()
         for name, known in list(self.registry):
             if name in self.running_processes or known.failed or name in self.claims.open:
                 continue
@@ -269,7 +269,7 @@ class RoomService:
         self._jobs.on_worker_report(request_id, report)
         self._schedule_tick()
 
-    def _needs_worker(self, request: RoomRequest) -> bool:
+    def _needs_worker_process(self, request: RoomRequest) -> bool:
         known = self.registry.known.get(request.room)
         if (process := self.running_processes.get(request.room)) is not None:
             kind = process.behaviour.name
@@ -283,7 +283,7 @@ class RoomService:
         """Deliver a message to a room that runs on this node, or start the room here if it isn't
         running yet.
         """
-        if self._jobs.worker_error and self._needs_worker(request):
+        if self._jobs.worker_error and self._needs_worker_process(request):
             detail = (
                 f"not applied: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
             )
@@ -333,7 +333,7 @@ class RoomService:
             case RoomListAsk(number):
                 self._members.send(sender, RoomListAnswer(number, tuple(self.status_rows())))
             case RoomListAnswer(number, rows):
-                self.router.on_room_list(number, rows, sender)
+                self.router.on_room_list_response(number, rows, sender)
         self._schedule_tick()
 
     def _on_remote_call(self, caller: Caller, request: RoomRequest, fencing_token: Token) -> None:
@@ -360,7 +360,7 @@ class RoomService:
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._members.send(sender, ack)
             return
-        self.claims.on_handoff(ReceivedRoom(handoff, sender))
+        self.claims.on_handoff(ReceivedHandoff(handoff, sender))
 
     def _on_handoff_request(self, room: str, token: Token, sender: NodeId) -> None:
         process = self.running_processes.get(room)
@@ -388,7 +388,7 @@ class RoomService:
             self.handoffs.enqueue(process)
         self._schedule_tick()
 
-    def on_process_paused(self) -> None:
+    def on_node_pause_detected(self) -> None:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
         meantime, so the node verifies that it still owns each checkpointed room.
         """
@@ -399,7 +399,7 @@ class RoomService:
     def on_periodic_report(self) -> None:
         """Handle the node's periodic report, which is late if the node has been paused."""
         if self._was_node_paused():
-            self.on_process_paused()
+            self.on_node_pause_detected()
         self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
 
     def _was_node_paused(self) -> bool:

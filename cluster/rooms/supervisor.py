@@ -115,7 +115,7 @@ class Supervisor:
         return crash_counts[room] == max(crash_counts.values())
 
 
-class InheritedState(Struct, Generic[S], frozen=True):
+class PreCrashState(Struct, Generic[S], frozen=True):
     """The state that a crashed process left to its successor."""
 
     token: Token
@@ -134,7 +134,7 @@ class CrashedRoomStates(Generic[S]):
 
     def __init__(self, config: RoomsConfig) -> None:
         self._rooms_max = config.rooms_max
-        self._states: dict[str, InheritedState[S]] = {}
+        self._states: dict[str, PreCrashState[S]] = {}
 
     def __len__(self) -> int:
         return len(self._states)
@@ -148,10 +148,10 @@ class CrashedRoomStates(Generic[S]):
             return False
         if existing is not None and existing.token > token:
             return False
-        self._states[room] = InheritedState(token, state)
+        self._states[room] = PreCrashState(token, state)
         return True
 
-    def take_state(self, room: str) -> InheritedState[S] | None:
+    def take_state(self, room: str) -> PreCrashState[S] | None:
         """Remove and return the stored state of a room, or return None if there is none."""
         return self._states.pop(room, None)
 

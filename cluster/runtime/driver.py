@@ -35,20 +35,20 @@ from cluster.facts import DropReason, Fact, MessageDropped
 from cluster.inputs import (
     CorruptionFound,
     CorruptionKind,
+    DnsChanged,
     FaultChanged,
     Input,
     LinkClosed,
-    ListenCommand,
-    NamesChanged,
+    PacketReceived,
+    PacketRejected,
     Persisted,
     PersistRefused,
     ProcessMeasured,
-    Received,
-    Rejected,
     Request,
     RequestAbandoned,
-    Requested,
     RequestId,
+    RequestReceived,
+    SetListenerCountCommand,
     SnapshotQuery,
     TimerFired,
     TimerKey,
@@ -99,7 +99,7 @@ _STOPPED: Final = Refusal(
 )
 
 
-def _interrupted_response(request: Request) -> Response:
+def _response_on_shutdown(request: Request) -> Response:
     """Return the response to a request that was in progress when the node stopped.
 
     A request that might have been applied gets an unknown outcome instead of a rejection. A client
@@ -204,7 +204,7 @@ class Driver:
         await loop.create_datagram_endpoint(lambda: self._datagrams, sock=udp)
         self._server = await loop.create_server(links.new_incoming_stream, sock=tcp)
 
-    def on_dns_changed(self, event: NamesChanged) -> None:
+    def on_dns_changed(self, event: DnsChanged) -> None:
         """Apply changed DNS results, which may include this node's own addresses."""
         if self._links is not None:
             self._links.change_advertised_address(event.gossip)
@@ -301,13 +301,13 @@ class Driver:
             return
         self.halted.set_result(halt)
         if halt.newer_epoch:
-            self._store.record_used_epoch(halt.newer_epoch)
+            self._store.record_used_boot_epoch(halt.newer_epoch)
         if halt.older_copy:
             self._store.mark_as_outdated_copy()
         self._timers.clear()
         pending_requests, self._pending_requests = self._pending_requests, {}
         for request_id, (receiver, request) in pending_requests.items():
-            receiver.answer(request_id, _interrupted_response(request))
+            receiver.answer(request_id, _response_on_shutdown(request))
 
     def halt_on_error(self, error: BaseException) -> None:
         """Log an unexpected exception and halt the node, because its state may be inconsistent."""
@@ -319,14 +319,14 @@ class Driver:
     def _on_timer(self, timer: TimerKey, due: TimeUs) -> None:
         self._lag_us = max(self._lag_us, clock.now() - due)
         if timer == PULSE:
-            self._report_measurements()
+            self._report_process_metrics()
         self.handle_inputs(TimerFired(timer, due))
 
-    def _report_measurements(self) -> None:
+    def _report_process_metrics(self) -> None:
         sent, self._datagrams.bytes_out = self._datagrams.bytes_out, 0
-        by_kind = self._datagrams.sent_bytes.take_counts()
+        by_kind = self._datagrams.sent_bytes.take_bytes_by_message_type()
         if self._links is not None:
-            for kind, size in self._links.sent_bytes.take_counts().items():
+            for kind, size in self._links.sent_bytes.take_bytes_by_message_type().items():
                 by_kind[kind] = by_kind.get(kind, 0) + size
                 sent += size
         if self._keyring is not None:
@@ -384,7 +384,7 @@ class Driver:
     def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
         self.handle_inputs(CorruptionFound(kind, partition, count))
 
-    def arrived(self, packets: list[Received]) -> None:
+    def arrived(self, packets: list[PacketReceived]) -> None:
         self.handle_inputs(*packets)
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
@@ -397,9 +397,9 @@ class Driver:
         elif reason == "family":
             self._warn_once(f"{peer} {detail}. Configure every node to listen on [::]")
         if isinstance(detail, MessageWithCode):
-            self.handle_inputs(Rejected(reason, peer, detail.message, detail.code))
+            self.handle_inputs(PacketRejected(reason, peer, detail.message, detail.code))
         else:
-            self.handle_inputs(Rejected(reason, peer, detail))
+            self.handle_inputs(PacketRejected(reason, peer, detail))
 
     def link_lost(self, address: Address, reason: LossReason) -> None:
         self.handle_inputs(LinkClosed(address, reason))
@@ -421,7 +421,7 @@ class Driver:
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
+    def ask(self, requests: list[RequestReceived], receiver: ResponseReceiver) -> None:
         """Submit requests to the node. The responses go to `receiver`, possibly before this method
         returns.
         """
@@ -454,7 +454,7 @@ class Driver:
     async def _submit_and_wait(self, request: Request) -> _LocalRequest:
         pending = _LocalRequest(self.log)
         request_id = self.next_request()
-        self.ask([Requested(request_id, request)], pending)
+        self.ask([RequestReceived(request_id, request)], pending)
         try:
             await asyncio.wait((pending.done,))
         except asyncio.CancelledError:
@@ -472,7 +472,7 @@ class Driver:
         """Subscribe to a topic. The listener receives every new message until it is closed."""
         listener, count = self._listeners.subscribe(topic)
         try:
-            response = await self.request(ListenCommand(topic, count))
+            response = await self.request(SetListenerCountCommand(topic, count))
         except asyncio.CancelledError:
             listener.close()
             raise
@@ -483,7 +483,9 @@ class Driver:
 
     def _on_listener_closed(self, topic: str, remaining_listeners: int) -> None:
         if not self.halted.done():
-            listen = Requested(self.next_request(), ListenCommand(topic, remaining_listeners))
+            listen = RequestReceived(
+                self.next_request(), SetListenerCountCommand(topic, remaining_listeners)
+            )
             self.ask([listen], _LocalRequest(self.log))
 
     def record(self) -> list[Fact]:

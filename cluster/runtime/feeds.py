@@ -68,7 +68,7 @@ class FactLog:
         facts = self._ring[first : first + count]
         return facts + self._ring[: count - len(facts)]
 
-    def position_after(self, seq: int) -> int | None:
+    def position_after_seq(self, seq: int) -> int | None:
         """Return the log position at which a reader should resume. `seq` is the sequence number of
         the last event that the reader received. Return None if reading can't resume from that
         event.
@@ -127,7 +127,7 @@ class FactLogReader:
         """Whether the next snapshot must be preceded by `FactsLost`."""
         if since is not None and since[0] == node.epoch:
             self._last_seq = since[1]
-            self._position = node.log.position_after(since[1])
+            self._position = node.log.position_after_seq(since[1])
 
     async def read(self, facts_max: int) -> list[Fact]:
         """Wait for facts and return up to `facts_max`. Return an empty list after the node has

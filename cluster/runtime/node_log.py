@@ -193,7 +193,7 @@ async def log_facts(driver: Driver) -> None:
     logged_at: dict[type, int] = {}
     while facts := await observer.read(FACTS_MAX):
         for fact in facts:
-            message = _describe_fact(fact)
+            message = _log_message_for_fact(fact)
             if not message:
                 continue
             kind = type(fact.payload)
@@ -234,7 +234,7 @@ _STATE_PHRASES: Final = {
 }
 
 
-def _describe_fact(fact: Fact) -> str:
+def _log_message_for_fact(fact: Fact) -> str:
     """Return the log message for an event (fact), or "" if the event isn't relevant to an operator."""
     match fact.payload:
         case MemberChanged(claim, old) if claim.name != fact.node:

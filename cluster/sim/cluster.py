@@ -109,7 +109,7 @@ class SimulatedCluster:
 
     # --- convergence checks ---------------------------------------------------------------------
 
-    def views_agree(self) -> bool:
+    def membership_and_ring_agree(self) -> bool:
         """Return whether all expected nodes are running and agree on the membership and the ring."""
         nodes = self.running_nodes()
         if not nodes or len(nodes) != len(self.expected):
@@ -140,7 +140,7 @@ class SimulatedCluster:
 
     def has_converged(self) -> bool:
         """Return whether the nodes agree on the ring and all partition transfers have finished."""
-        return self.views_agree() and self.transfers_finished()
+        return self.membership_and_ring_agree() and self.transfers_finished()
 
     def hints_delivered(self) -> bool:
         """Return whether no node has a pending hint, either in memory or on disk."""

@@ -111,11 +111,11 @@ class Disk:
         self.found.clear()
         self._reported.clear()
 
-    def crash(self, *, committed: bool) -> None:
-        """Discard the writes that are not yet durable, as a crash would. If `committed` is true,
+    def simulate_crash(self, *, commit_completes: bool) -> None:
+        """Discard the writes that are not yet durable, as a crash would. If `commit_completes` is true,
         the commit that was in progress completes first.
         """
-        if committed and not self.full:
+        if commit_completes and not self.full:
             for persist in self._committing:
                 self._make_durable(persist)
         self._queued, self._committing = [], []
@@ -145,13 +145,13 @@ class Disk:
         self._reported.discard((partition, key))
         return True
 
-    def record_keys(self) -> list[tuple[int, bytes]]:
+    def partition_key_pairs(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every durable record, in storage order."""
         return [
             (p, k) for p in sorted(self.durable.records) for k in self.durable.keys_in_hash_order(p)
         ]
 
-    def corrupt_keys(self) -> list[tuple[int, bytes]]:
+    def corrupt_partition_key_pairs(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every corrupt record, sorted."""
         return sorted(self._corrupt)
 

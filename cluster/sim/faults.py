@@ -96,7 +96,7 @@ def _random_kill_args(options: SimOptions, rng: Random, _new_node_id: int) -> Fa
     return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
-def _random_node_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
+def _random_node_fault_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     return random_node(options, rng), (), 0
 
 
@@ -106,14 +106,18 @@ def _random_partition_args(options: SimOptions, rng: Random, _new_node_id: int) 
     return side[0], tuple(side[1:]), 0
 
 
-def _random_cut_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
+def _random_link_cut_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
     a, b = rng.sample(node_names(options.nodes), 2)
     return a, (b,), int(rng.random() < 0.4)
 
 
-def _random_amount_chooser(low: int, high: int, unit: int = 1) -> _ArgumentChooser:
-    """Return a function that chooses a node, and an amount from `low` to `high` units."""
-    return lambda options, rng, _: (random_node(options, rng), (), rng.randint(low, high) * unit)
+def _make_fault_args_chooser(min_amount: int, max_amount: int, unit: int = 1) -> _ArgumentChooser:
+    """Return a function that chooses a node, and an amount from `min_amount` to `max_amount` units."""
+    return lambda options, rng, _: (
+        random_node(options, rng),
+        (),
+        rng.randint(min_amount, max_amount) * unit,
+    )
 
 
 def _random_data_loss_args(options: SimOptions, rng: Random, _new_node_id: int) -> FaultArgs:
@@ -235,7 +239,7 @@ class FaultEpisodeInjector:
         ]
 
     @property
-    def is_idle(self) -> bool:
+    def has_no_active_faults(self) -> bool:
         """Whether no fault is active and no node is leaving."""
         return not self._active and not self._leaving
 
@@ -285,7 +289,7 @@ class FaultEpisodeInjector:
         self._keep_node_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
-            self._emit_injected("kill", name)
+            self._emit_fault_injected("kill", name)
             self._world.kill(name, silent=episode.kind == "kill" and bool(episode.amount))
             self._emit_process_state(name, "gone")
 
@@ -323,7 +327,7 @@ class FaultEpisodeInjector:
         if episode.kind == "restore":
             self._restored[name] = backup.commits
 
-    def misconfigure(self, episode: TimedFault) -> None:
+    def restart_with_wrong_founders(self, episode: TimedFault) -> None:
         """Restart the node with a wrong list of founding members, taken from `episode.peers`."""
         config = self._world.config
         architecture = replace(config.architecture, founders=episode.peers)
@@ -377,7 +381,7 @@ class FaultEpisodeInjector:
         self._keep_node_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
-            self._emit_injected("leave", name)
+            self._emit_fault_injected("leave", name)
             self._world.leave(name)
 
     def _keep_node_down(self, episode: TimedFault) -> None:
@@ -391,7 +395,7 @@ class FaultEpisodeInjector:
         self._down[name].discard(episode.number)
         if not self._down[name] and self._world.host(name).node is None:
             self._start_node(name)
-        self._emit_healed("leave" if episode.kind == "leave" else "kill", name)
+        self._emit_fault_healed("leave" if episode.kind == "leave" else "kill", name)
 
     def _start_node(self, name: str) -> None:
         host, now = self._world.host(name), self._world.now
@@ -430,13 +434,13 @@ class FaultEpisodeInjector:
 
     def pause(self, episode: TimedFault) -> None:
         if self._world.host(episode.subject).running:
-            self._emit_injected("pause", episode.subject)
+            self._emit_fault_injected("pause", episode.subject)
         self._apply_pause_faults(episode.subject)
 
     def resume(self, episode: TimedFault) -> None:
         """Resume the paused node, unless another active fault requires it to stay paused."""
         self._apply_pause_faults(episode.subject)
-        self._emit_healed("pause", episode.subject)
+        self._emit_fault_healed("pause", episode.subject)
 
     def _apply_pause_faults(self, name: str) -> None:
         host = self._world.host(name)
@@ -460,7 +464,7 @@ class FaultEpisodeInjector:
 
     def heal_link_fault(self, episode: TimedFault) -> None:
         self.apply_link_faults()
-        self._emit_healed(episode.kind, episode.subject, self._affected_peers(episode))
+        self._emit_fault_healed(episode.kind, episode.subject, self._affected_peers(episode))
 
     def _affected_peers(self, episode: TimedFault) -> tuple[NodeId, ...]:
         """Return the peers to list in the event that reports a fault. For a network partition,
@@ -473,31 +477,31 @@ class FaultEpisodeInjector:
 
     def inject_disk_fault(self, episode: TimedFault) -> None:
         """Simulate a full or slow disk on the node that the fault targets."""
-        self._emit_injected(episode.kind, episode.subject)
+        self._emit_fault_injected(episode.kind, episode.subject)
         self._apply_disk_faults(episode.subject)
 
     def heal_disk_fault(self, episode: TimedFault) -> None:
         self._apply_disk_faults(episode.subject)
-        self._emit_healed(episode.kind, episode.subject)
+        self._emit_fault_healed(episode.kind, episode.subject)
 
     def skew_clock(self, episode: TimedFault) -> None:
         """Apply a clock offset and drift to the node that the fault targets."""
-        self._emit_injected("skew", episode.subject)
+        self._emit_fault_injected("skew", episode.subject)
         self._apply_clock_faults(episode.subject)
 
     def heal_clock(self, episode: TimedFault) -> None:
         """Remove an injected clock skew. The node sees the corrected time after its next restart."""
         self._apply_clock_faults(episode.subject)
-        self._emit_healed("skew", episode.subject)
+        self._emit_fault_healed("skew", episode.subject)
 
     def corrupt_records(self, episode: TimedFault) -> None:
         """Corrupt random records on the node's disk. They stay corrupt until they are rewritten."""
         disk = self._world.host(episode.subject).disk
-        record_keys = disk.record_keys()
+        record_keys = disk.partition_key_pairs()
         for partition, key in self._rng.sample(record_keys, min(episode.amount, len(record_keys))):
             if disk.try_corrupt_record(partition, key):
                 self._record_data_loss(episode.subject, "rot", key)
-        self._emit_injected("rot", episode.subject)
+        self._emit_fault_injected("rot", episode.subject)
 
     def apply_link_faults(self) -> None:
         """Recompute the state of all network links from the active faults."""
@@ -554,11 +558,13 @@ class FaultEpisodeInjector:
             for loss in self.losses
         )
 
-    def _emit_injected(self, kind: FaultKind, subject: str) -> None:
-        self._world.emit(FaultInjected(kind, NodeId(subject), ()))
+    def _emit_fault_injected(self, kind: FaultKind, target_node: str) -> None:
+        self._world.emit(FaultInjected(kind, NodeId(target_node), ()))
 
-    def _emit_healed(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
-        self._world.emit(FaultHealed(kind, NodeId(subject), peers))
+    def _emit_fault_healed(
+        self, kind: FaultKind, target_node: str, peers: tuple[NodeId, ...] = ()
+    ) -> None:
+        self._world.emit(FaultHealed(kind, NodeId(target_node), peers))
 
     def _emit_process_state(self, name: str, state: ProcessState) -> None:
         host = self._world.host(name)
@@ -583,28 +589,30 @@ _LINK_ACTIONS: Final = (_Injector.inject_link_fault, _Injector.heal_link_fault)
 _DISK_ACTIONS: Final = (_Injector.inject_disk_fault, _Injector.heal_disk_fault)
 SIMULATED_FAULTS: Final[dict[LastingFault, FaultHandlers]] = {
     "kill": FaultHandlers(_random_kill_args, _Injector.kill, _Injector.restart),
-    "pause": FaultHandlers(_random_node_args, _Injector.pause, _Injector.resume),
+    "pause": FaultHandlers(_random_node_fault_args, _Injector.pause, _Injector.resume),
     "partition": FaultHandlers(_random_partition_args, *_LINK_ACTIONS),
-    "cut": FaultHandlers(_random_cut_args, *_LINK_ACTIONS),
-    "isolate": FaultHandlers(_random_node_args, *_LINK_ACTIONS),
-    "loss": FaultHandlers(_random_amount_chooser(50, 900), *_LINK_ACTIONS),
-    "delay": FaultHandlers(_random_amount_chooser(2, 400, MS), *_LINK_ACTIONS),
+    "cut": FaultHandlers(_random_link_cut_args, *_LINK_ACTIONS),
+    "isolate": FaultHandlers(_random_node_fault_args, *_LINK_ACTIONS),
+    "loss": FaultHandlers(_make_fault_args_chooser(50, 900), *_LINK_ACTIONS),
+    "delay": FaultHandlers(_make_fault_args_chooser(2, 400, MS), *_LINK_ACTIONS),
     "wipe": FaultHandlers(_random_data_loss_args, _Injector.wipe, _Injector.restart),
     "rot": FaultHandlers(_random_corruption_args, _Injector.corrupt_records, _skip_healing),
-    "slow disk": FaultHandlers(_random_amount_chooser(5, 400, MS), *_DISK_ACTIONS),
-    "full disk": FaultHandlers(_random_node_args, *_DISK_ACTIONS),
+    "slow disk": FaultHandlers(_make_fault_args_chooser(5, 400, MS), *_DISK_ACTIONS),
+    "full disk": FaultHandlers(_random_node_fault_args, *_DISK_ACTIONS),
     "skew": FaultHandlers(
-        _random_amount_chooser(-5_000, 5_000, MS), _Injector.skew_clock, _Injector.heal_clock
+        _make_fault_args_chooser(-5_000, 5_000, MS), _Injector.skew_clock, _Injector.heal_clock
     ),
     "join": FaultHandlers(_join_fault_args, _Injector.join, _Injector.remove_joined_node),
-    "leave": FaultHandlers(_random_node_args, _Injector.leave, _Injector.restart),
+    "leave": FaultHandlers(_random_node_fault_args, _Injector.leave, _Injector.restart),
     "forget": FaultHandlers(
         _random_data_loss_args, _Injector.kill_and_remove_node, _Injector.restart
     ),
-    "late start": FaultHandlers(_random_node_args, _Injector.kill, _Injector.start_member),
+    "late start": FaultHandlers(_random_node_fault_args, _Injector.kill, _Injector.start_member),
     "restore": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
     "rollback": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
     "misconfigure": FaultHandlers(
-        _random_node_args, _Injector.misconfigure, _Injector.undo_misconfiguration
+        _random_node_fault_args,
+        _Injector.restart_with_wrong_founders,
+        _Injector.undo_misconfiguration,
     ),
 }

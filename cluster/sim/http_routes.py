@@ -41,7 +41,7 @@ async def _dispatch_to_handler(node: ServedNode, request: HttpRequest) -> HttpRe
         limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
         raise HttpError(413, "body too long", limit)
     for route in ROUTES:
-        affixes = route.path_prefix_and_suffix()
+        affixes = route.split_path_at_parameter()
         if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
             argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
             return await route.handler(request.method)(ApiContext(node), argument, request)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from cluster.config import SECOND, TimeUs
-from cluster.inputs import LinkClosed, Received
+from cluster.inputs import LinkClosed, PacketReceived
 from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
@@ -192,11 +192,11 @@ class StalledTcpLinks:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._waiting: dict[Link, list[Received]] = {}
+        self._waiting: dict[Link, list[PacketReceived]] = {}
         self._closed: set[Link] = set()
         """Links whose connection timed out and has not been reestablished."""
 
-    def try_hold_packet(self, host: Host, target: Host, packet: Received) -> bool:
+    def try_hold_packet(self, host: Host, target: Host, packet: PacketReceived) -> bool:
         """Hold back a TCP packet that cannot be delivered yet, and return whether it was held. A
         packet is held if its link is cut, or if earlier packets are still waiting.
         """

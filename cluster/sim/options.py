@@ -50,7 +50,7 @@ class SimulatedRoom(Struct, frozen=True):
     closes: bool
 
     @property
-    def must_keep_updates(self) -> bool:
+    def must_keep_acked_updates(self) -> bool:
         """Whether the room must retain every acknowledged update until the end of the run."""
         return self.keep == "checkpoint" and not self.closes
 

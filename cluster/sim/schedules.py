@@ -99,9 +99,9 @@ class ReportedFailure(Struct, frozen=True):
 
 
 def _make_fault(
-    kind: LastingFault, at: TimeUs, duration_us: int, subject: str, *peers: str
+    kind: LastingFault, at: TimeUs, duration_us: int, target_node: str, *peers: str
 ) -> TimedFault:
-    return TimedFault(0, kind, at, duration_us, subject, tuple(peers))
+    return TimedFault(0, kind, at, duration_us, target_node, tuple(peers))
 
 
 def _random_half_of_nodes(options: SimOptions, rng: Random) -> tuple[str, ...]:

@@ -37,13 +37,13 @@ from cluster.inputs import (
     Input,
     LeaveCommand,
     LinkClosed,
+    PacketReceived,
     Persisted,
     PersistRefused,
     ProcessMeasured,
-    Received,
     Request,
-    Requested,
     RequestId,
+    RequestReceived,
     TimerFired,
     TimerKey,
 )
@@ -180,7 +180,7 @@ def state_checksum(input_hash: int, hosts: Iterable[Host]) -> str:
         node = host.node
         view = node.members.digest() if node is not None else "-"
         total = hash((total, crc32(view.encode())))
-        for partition, key in host.disk.record_keys():
+        for partition, key in host.disk.partition_key_pairs():
             record = host.disk.record(partition, key)
             total = hash((total, partition, crc32(key), crc32(repr(record).encode())))
     return f"{total & 0xFFFF_FFFF:08x}"
@@ -204,11 +204,13 @@ ResponseCallback = Callable[[Response | None], None]
 PersistWatcher = Callable[[Host, Persist], None]
 HandOverWatcher = Callable[[Host, DeliverToListeners], None]
 PacketWatcher = Callable[[Host, Packet], None]
-Interceptor = Callable[[Host, int, Received, bool], Action]
+Interceptor = Callable[[Host, int, PacketReceived, bool], Action]
 """Receives a travelling packet as (receiver, boot number, packet, whether it is a datagram), and
 returns the action to run instead of its delivery.
 """
-_Event = tuple[int, int, Action | None, Host | None, int, Received | None, TimerKey | None, int]
+_Event = tuple[
+    int, int, Action | None, Host | None, int, PacketReceived | None, TimerKey | None, int
+]
 """An entry in the event heap: (due, order, action, host, boot, packet, timer, local deadline).
 
 It is a callback, a packet, a timer or, if all three are None, the end of a disk commit. For a
@@ -235,7 +237,7 @@ class World:
         self.persist_watchers: list[PersistWatcher] = []
         """Callbacks that receive each batch of disk writes before it is applied."""
         self.handover_watchers: list[HandOverWatcher] = []
-        """Callbacks that receive each message delivered to a topic listener (`ListenCommand`)."""
+        """Callbacks that receive each message delivered to a topic listener (`SetListenerCountCommand`)."""
         self.packet_watchers: list[PacketWatcher] = []
         """Callbacks that receive every packet when its recipient handles it. Facts only sample
         packets.
@@ -310,7 +312,7 @@ class World:
         host = self.host(name)
         if host.node is None:
             return
-        host.disk.crash(committed=self._disk_random.random() < 0.5)
+        host.disk.simulate_crash(commit_completes=self._disk_random.random() < 0.5)
         self._on_process_exit(host, power_loss=silent)
 
     def _on_process_exit(self, host: Host, *, power_loss: bool) -> None:
@@ -325,18 +327,20 @@ class World:
         if not power_loss:
             for peer in self.hosts.values():
                 if peer is not host and peer.node is not None:
-                    self.after(RESET_US, partial(self._notify_closed, peer, host))
+                    self.after(RESET_US, partial(self._notify_connection_closed, peer, host))
 
-    def _notify_closed(self, peer: Host, dead_host: Host) -> None:
+    def _notify_connection_closed(self, peer: Host, dead_host: Host) -> None:
         """Notify a peer that its connection to a dead process has closed, and simulate the peer's
         attempt to reconnect.
         """
         if self.can_communicate(peer, dead_host):
             self._deliver_input(peer, LinkClosed(dead_host.address, "closed"))
             if dead_host.node is None:
-                self.after(RESET_US, lambda: self._notify_refused(peer, dead_host, peer.boots))
+                self.after(
+                    RESET_US, lambda: self._notify_connection_refused(peer, dead_host, peer.boots)
+                )
 
-    def _notify_refused(self, peer: Host, dead_host: Host, boot_id: int) -> None:
+    def _notify_connection_refused(self, peer: Host, dead_host: Host, boot_id: int) -> None:
         if (
             peer.boots == boot_id
             and dead_host.node is None
@@ -370,7 +374,7 @@ class World:
         timers_first = self._wake_random.random() < 0.5
         if timers_first:
             self._fire_overdue_timers(host)
-        self._deliver_buffered(host)
+        self._deliver_buffered_inputs(host)
         if not timers_first:
             self._fire_overdue_timers(host)
 
@@ -387,9 +391,9 @@ class World:
         unsent, host.unsent = host.unsent, []
         for send in unsent:
             self._send(host, send)
-        self._deliver_buffered(host)
+        self._deliver_buffered_inputs(host)
 
-    def _deliver_buffered(self, host: Host) -> None:
+    def _deliver_buffered_inputs(self, host: Host) -> None:
         """Deliver a host's buffered inputs, unless it is paused."""
         if host.paused:
             return
@@ -546,7 +550,7 @@ class World:
             self._deliver_input(host, CorruptionFound("record", corrupt_partitions.pop(), 1))
 
     def _notify_packet_watchers(self, host: Host, event: Input) -> None:
-        if isinstance(event, Received):
+        if isinstance(event, PacketReceived):
             for watcher in self.packet_watchers:
                 watcher(host, event.packet)
 
@@ -577,7 +581,7 @@ class World:
                     listener(host, effect)
             case Halt():
                 host.halted = effect
-                host.disk.crash(committed=True)
+                host.disk.simulate_crash(commit_completes=True)
                 host.disk.epoch = max(host.disk.epoch, effect.newer_epoch)
                 self._on_process_exit(host, power_loss=False)
                 self.emit(ProcessObserved(host.name, "gone", host.boots, host.http_address))
@@ -623,10 +627,10 @@ class World:
         if send.channel == "datagram":
             dues = self.network.datagram_arrival_times(host.name, target.name, self.now)
             for due in dues:
-                event = Received(send.packet, host.address, PACKET_BYTES)
+                event = PacketReceived(send.packet, host.address, PACKET_BYTES)
                 self._deliver_packet(target, event, due, DATAGRAM)
         elif target.node is not None:
-            event = Received(send.packet, host.address, PACKET_BYTES)
+            event = PacketReceived(send.packet, host.address, PACKET_BYTES)
             if self._hung is not None and self._hung.try_hold_packet(host, target, event):
                 return
             due = self.network.tcp_arrival_time(host.name, target.name, self.now)
@@ -634,9 +638,9 @@ class World:
                 self._deliver_packet(target, event, due)
         elif not target.silent and self.can_communicate(host, target):
             boot = host.boots
-            self.after(RESET_US, lambda: self._notify_refused(host, target, boot))
+            self.after(RESET_US, lambda: self._notify_connection_refused(host, target, boot))
 
-    def deliver(self, host: Host, target: Host, packet: Received) -> None:
+    def deliver(self, host: Host, target: Host, packet: PacketReceived) -> None:
         """Send a packet from one running node to another over their simulated TCP connection."""
         due = self.network.tcp_arrival_time(host.name, target.name, self.now)
         if due:
@@ -647,13 +651,13 @@ class World:
         self._deliver_input(host, event)
 
     def _deliver_packet(
-        self, target: Host, packet: Received, due: TimeUs, datagram_flag: int = 0
+        self, target: Host, packet: PacketReceived, due: TimeUs, datagram_flag: int = 0
     ) -> None:
         self._order += 1
         event = (due, self._order, None, target, target.boots, packet, None, datagram_flag)
         heappush(self._heap, event if self.interceptor is None else self._apply_interceptor(event))
 
-    def receive(self, host: Host, packet: Received, *, datagram: bool) -> None:
+    def receive(self, host: Host, packet: PacketReceived, *, datagram: bool) -> None:
         """Pass a packet that has arrived to its host's node, or buffer it if the node can't read."""
         self.delivered += 1
         if host.clogged or host.paused:
@@ -700,7 +704,7 @@ class World:
         number = RequestId(self._requests)
         self._pending_requests[number] = (host, then)
         host.open_requests.add(number)
-        self._deliver_input(host, Requested(number, request))
+        self._deliver_input(host, RequestReceived(number, request))
 
     # --- determinism ---------------------------------------------------------------------------
 

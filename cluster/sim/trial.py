@@ -26,7 +26,7 @@ from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.messages import GetRequest, ReadResponse
-from cluster.sim.clients.keys import KeyClients, KeyLog, MixedClients
+from cluster.sim.clients.keys import KeyClients, KeyOperationLog, MixedWorkloadClients
 from cluster.sim.clients.public import PublicClient
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import FaultEpisodeInjector, TimedFault, node_names
@@ -125,26 +125,36 @@ class LivenessPhase:
         self._clients.stop()
         self._rooms.clients.stop()
         self._faults.heal()
-        self._await_step("answered", self._describe_pending_requests, bounds.answered_within_us)
-        self._await_step("one view", self._describe_disagreement, bounds.agreed_within_us)
+        self._await_recovery_step(
+            "answered", self._describe_pending_requests, bounds.answered_within_us
+        )
+        self._await_recovery_step("one view", self._describe_view_mismatch, bounds.agreed_within_us)
         if cluster.world.config.architecture.kind == "majority":
-            self._await_step("one master", self._describe_missing_master, bounds.agreed_within_us)
-        self._await_step("readable", self._describe_pending_transfers, bounds.transferred_within_us)
-        self._await_step(
+            self._await_recovery_step(
+                "one master", self._describe_missing_master, bounds.agreed_within_us
+            )
+        self._await_recovery_step(
+            "readable", self._describe_pending_transfers, bounds.transferred_within_us
+        )
+        self._await_recovery_step(
             "named",
             lambda: self._rooms.describe_problem(cluster.running_nodes()),
             bounds.rooms_placed_within_us,
         )
         self._rooms.verify(cluster.running_nodes())
-        self._await_step("no hints", self._describe_pending_hints, bounds.hints_within_us)
-        self._await_step("equal", self._describe_divergent_keys, bounds.converged_within_us)
+        self._await_recovery_step("no hints", self._describe_pending_hints, bounds.hints_within_us)
+        self._await_recovery_step(
+            "equal", self._describe_divergent_keys, bounds.converged_within_us
+        )
         self._verify_final_reads()
         for invariant in self._invariants:
             if isinstance(invariant, IncidentInvariant):
                 within = bounds.closed_within_us
-                self._await_step("closed", invariant.describe_problem, within, invariant.name)
+                self._await_recovery_step(
+                    "closed", invariant.describe_problem, within, invariant.name
+                )
 
-    def _await_step(
+    def _await_recovery_step(
         self,
         step: str,
         find_problem: Callable[[], str],
@@ -177,8 +187,8 @@ class LivenessPhase:
             return ""
         return f"{keys} key requests and {rooms} room requests have no response"
 
-    def _describe_disagreement(self) -> str:
-        if self._cluster.views_agree():
+    def _describe_view_mismatch(self) -> str:
+        if self._cluster.membership_and_ring_agree():
             return ""
         nodes = self._cluster.running_nodes()
         missing = set(self._cluster.expected) - {node.name for node in nodes}
@@ -201,7 +211,7 @@ class LivenessPhase:
             for node in self._cluster.running_nodes()
             if node.transfers.receiving
         ]
-        return self._describe_disagreement() or "; ".join(receiving)
+        return self._describe_view_mismatch() or "; ".join(receiving)
 
     def _describe_pending_hints(self) -> str:
         rows: list[str] = []
@@ -240,7 +250,7 @@ class LivenessPhase:
         names = [node.name for node in self._cluster.running_nodes()]
         pending = [(name, key) for name in names for key in self._clients.log.changes]
         while pending and world.now - start < self._bounds.answered_within_us:
-            responses.update(self._read(pending))
+            responses.update(self._read_concurrently(pending))
             pending = [
                 target for target in pending if not isinstance(responses.get(target), ReadResponse)
             ]
@@ -262,7 +272,7 @@ class LivenessPhase:
             invariant.check_final_state(final)
         self.took["read"] = world.now - start
 
-    def _read(self, pending: list[ReadTarget]) -> dict[ReadTarget, Response | None]:
+    def _read_concurrently(self, pending: list[ReadTarget]) -> dict[ReadTarget, Response | None]:
         """Send all reads concurrently, and return the responses that arrive before the timeout."""
         world = self._cluster.world
         responses: dict[ReadTarget, Response | None] = {}
@@ -284,7 +294,7 @@ class Trial:
         self.recent: deque[Fact] = deque(maxlen=bounds.facts_shown)
         self.world.watchers.append(self.recent.append)
         majority = options.architecture.kind == "majority"
-        clients = RegisterClients if majority else MixedClients
+        clients = RegisterClients if majority else MixedWorkloadClients
         self.clients = clients(self.world, options, self.faults.expected)
         if options.faults in PUBLIC_CLIENT_SCHEDULES:
             self.clients.public_client = PublicClient(self.clients, self.world.config).run
@@ -310,7 +320,7 @@ class Trial:
         self._start = self.world.now
 
     @property
-    def history(self) -> KeyLog:
+    def history(self) -> KeyOperationLog:
         return self.clients.history
 
     def run(self, progress: Progress | None = None) -> TrialResult:
@@ -327,7 +337,7 @@ class Trial:
         return self._build_result(broken)
 
     def _run_safety_phase(self, progress: Progress | None) -> None:
-        world, options, agreed = self.world, self.options, self.cluster.views_agree
+        world, options, agreed = self.world, self.options, self.cluster.membership_and_ring_agree
         self.faults.start_initial_nodes(node_names(options.nodes))
         if not world.run_until(agreed, FORMED_WITHIN_US):
             raise InvariantBrokenError(
@@ -341,7 +351,9 @@ class Trial:
             world.run(min(end, world.now + self._bounds.check_interval_us))
             for invariant in self.invariants:
                 invariant.check_periodically()
-            self.rooms.check_periodically(cluster_stable=self.faults.is_idle and agreed())
+            self.rooms.check_periodically(
+                cluster_stable=self.faults.has_no_active_faults and agreed()
+            )
             if progress is not None:
                 progress(world.now - self._start, options.duration_us, world.delivered)
         for invariant in self.invariants:
@@ -593,9 +605,11 @@ class SeedSweep:
             elif spec.seed not in first:
                 first[spec.seed] = answer
             else:
-                yield spec, answer, self._compare(spec, answer, first.pop(spec.seed))
+                yield spec, answer, self._find_nondeterminism(spec, answer, first.pop(spec.seed))
 
-    def _compare(self, spec: TrialSpec, a: TracedResult, b: TracedResult) -> RunDifference | None:
+    def _find_nondeterminism(
+        self, spec: TrialSpec, a: TracedResult, b: TracedResult
+    ) -> RunDifference | None:
         if a.result.digest == b.result.digest and a.hashes == b.hashes:
             return None
         workers = [start_trial_worker(seed) for seed in HASH_SEEDS]

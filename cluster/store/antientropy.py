@@ -114,7 +114,7 @@ class AntiEntropy:
 
     # --- peers and comparison results ---------------------------------------------------------
 
-    def _shared_partitions(self) -> dict[NodeId, tuple[int, ...]]:
+    def _shared_partitions_by_peer(self) -> dict[NodeId, tuple[int, ...]]:
         """Return the partitions that this node shares with each peer.
 
         A peer that shares no partition is still included if this node stores a leftover copy of one
@@ -143,7 +143,7 @@ class AntiEntropy:
         """Return the latest tree comparison with each peer that shares a partition with this node."""
         return tuple(
             self._comparisons.get(peer) or TreeComparison(peer, 0, len(shared))
-            for peer, shared in self._shared_partitions().items()
+            for peer, shared in self._shared_partitions_by_peer().items()
             if shared
         )
 
@@ -151,7 +151,7 @@ class AntiEntropy:
         ring = self._placement.ring
         return partition < ring.partitions and self._out.name in ring.owners[partition]
 
-    def _is_comparable(self, partition: int) -> bool:
+    def _can_compare_tree(self, partition: int) -> bool:
         return partition not in self.receiving and self._trees.is_built(partition)
 
     def _record_comparison(
@@ -199,7 +199,7 @@ class AntiEntropy:
             due = min(
                 (
                     self._next_round_at(p)
-                    for p in self._shared_partitions()
+                    for p in self._shared_partitions_by_peer()
                     if self._members.is_alive(p)
                 ),
                 default=now + config.exchange_period_us,
@@ -223,7 +223,7 @@ class AntiEntropy:
 
     def _start_round(self) -> None:
         now, config = self._out.now, self._config
-        partners = self._shared_partitions()
+        partners = self._shared_partitions_by_peer()
         alive = [p for p in partners if self._members.is_alive(p)]
         due = [p for p in alive if self._next_round_at(p) <= now]
         if not due or now < self._not_before:
@@ -238,14 +238,14 @@ class AntiEntropy:
         self._postponed_rounds = 0
         peer = min(due, key=lambda p: (self._due[p], p))
         shared = partners[peer]
-        roots = [(p, self._trees.root_hash(p)) for p in shared if self._is_comparable(p)]
+        roots = [(p, self._trees.root_hash(p)) for p in shared if self._can_compare_tree(p)]
         comparison = TreeComparison(peer, now, len(shared), unready=len(shared) - len(roots))
         self._number += 1
         digest = self._placement.ring.digest
         round_ = ComparisonRound(peer, digest, now, now, self._number, comparison, len(roots))
         self._round = round_
         unconfirmed = [
-            p for p in self._misplaced.unconfirmed_partitions(peer) if self._trees.is_built(p)
+            p for p in self._misplaced.partitions_to_compare_with(peer) if self._trees.is_built(p)
         ]
         round_.misplaced = {
             p: self._trees.root_hash(p) for p in unconfirmed[: config.strays_per_round]
@@ -278,7 +278,9 @@ class AntiEntropy:
         have its data.
         """
         pending_owners = [
-            o for o in self._misplaced.current_owners() if self._misplaced.unconfirmed_partitions(o)
+            o
+            for o in self._misplaced.current_owners()
+            if self._misplaced.partitions_to_compare_with(o)
         ]
         if pending_owners and self._round is None:
             self._due.update(dict.fromkeys(pending_owners, self._out.now))
@@ -311,7 +313,7 @@ class AntiEntropy:
             for partition, root in round_.misplaced.items():
                 self._misplaced.mark_owner_synced(partition, peer, root)
         has_more_work = round_.repaired > 0 or (
-            completed and bool(self._misplaced.unconfirmed_partitions(peer))
+            completed and bool(self._misplaced.partitions_to_compare_with(peer))
         )
         repeat_now = has_more_work and consecutive < config.rounds_in_a_row
         if repeat_now:
@@ -327,7 +329,7 @@ class AntiEntropy:
 
     # --- initiator ----------------------------------------------------------------------------
 
-    def _matching_round(self, request_id: int, sender: NodeId) -> ComparisonRound | None:
+    def _round_for_response(self, request_id: int, sender: NodeId) -> ComparisonRound | None:
         round_ = self._round
         if round_ is None or round_.number != request_id or round_.peer != sender:
             return None
@@ -343,7 +345,7 @@ class AntiEntropy:
 
     def on_leaf_hashes(self, response: TreeLeaves, sender: NodeId) -> None:
         """Handle the peer's list of differing partitions, and queue the leaves that need repair."""
-        round_ = self._matching_round(response.number, sender)
+        round_ = self._round_for_response(response.number, sender)
         if round_ is None or response.refused:
             self._abort_round(round_)
             return
@@ -431,7 +433,7 @@ class AntiEntropy:
 
     def on_records(self, response: LeafRecords, sender: NodeId) -> None:
         """Merge the records that the peer sent, and then push the versions that the peer lacks."""
-        round_ = self._matching_round(response.number, sender)
+        round_ = self._round_for_response(response.number, sender)
         if round_ is None or response.refused or not round_.leaves:
             self._abort_round(round_)
             return
@@ -458,7 +460,7 @@ class AntiEntropy:
         """Handle the peer's response to the records that this node sent it. If the peer stored
         them, continue with the next page.
         """
-        round_ = self._matching_round(REPAIR_NUMBERS - request_id, sender)
+        round_ = self._round_for_response(REPAIR_NUMBERS - request_id, sender)
         if round_ is None or not round_.pushing:
             return
         if error:
@@ -499,12 +501,12 @@ class AntiEntropy:
         for partition, root in roots.roots:
             if not self._owns(partition):
                 continue
-            if not self._is_comparable(partition):
+            if not self._can_compare_tree(partition):
                 unready += 1
             elif self._trees.root_hash(partition) != root:
                 fits = len(differing) < self._config.partitions_per_round
                 differing.append((partition, self._trees.leaf_hashes(partition) if fits else ()))
-        shared = len(self._shared_partitions().get(sender, ()))
+        shared = len(self._shared_partitions_by_peer().get(sender, ()))
         if shared and not differing and not unready and len(roots.roots) == shared:
             self._due[sender] = self._out.now + self._round_interval(sender)
             self._record_comparison(TreeComparison(sender, self._out.now, shared), shared, None)
@@ -522,7 +524,7 @@ class AntiEntropy:
         else:
             self._respond_when_durable(sender, self._leaves.find_differences(keys))
 
-    def on_push(self, push: LeafPush, sender: NodeId) -> None:
+    def on_pushed_records(self, push: LeafPush, sender: NodeId) -> None:
         """Merge the records that a peer pushed, and acknowledge them when they are on disk."""
         refused = self._rejection_reason(push, sender)
         if refused:

@@ -33,7 +33,7 @@ from cluster.store.reads import Reads
 from cluster.store.replica import Replica
 from cluster.store.ring import partition_of
 from cluster.store.writes import Writes
-from cluster.values.crdt import is_removal, needs_read_first
+from cluster.values.crdt import is_removal, needs_read_before_write
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_name_from_key
 from cluster.values.typed_records import is_reserved_type
@@ -93,11 +93,11 @@ class Coordinator:
         partition = partition_of(request.key, ring.partitions)
         op = self.operations.begin(reply_to, request, partition, ring.owners[partition])
         forwarded = reply_to.node and not reply_to.relayed
-        previous_causes = self._out.swap_causes(op.causes) if op.causes else None
+        previous_causes = self._out.swap_causing_fact_ids(op.causes) if op.causes else None
         if forwarded or self.policy.admit_operation(op):
             self.execute(op)
         if previous_causes is not None:
-            self._out.swap_causes(previous_causes)
+            self._out.swap_causing_fact_ids(previous_causes)
         if not self._timer_due:
             self._schedule_timeout_check()
 
@@ -106,7 +106,7 @@ class Coordinator:
         request = op.request
         if (
             isinstance(request, UpdateRequest)
-            and needs_read_first(request.update)
+            and needs_read_before_write(request.update)
             # The other architectures apply updates to their only replica.
             and self._placement.uses_fallbacks
             and self.writes.should_apply_locally(op)
@@ -133,10 +133,10 @@ class Coordinator:
             return
         if isinstance(result, ReadResponse):
             op.versions = result.versions
-        previous_causes = self._out.swap_causes(op.causes)
+        previous_causes = self._out.swap_causing_fact_ids(op.causes)
         self._contact_replicas(op)
-        self._out.swap_causes(previous_causes)
-        self._ensure_timer_by(op.executing_since + self._config.replica_timeout_us)
+        self._out.swap_causing_fact_ids(previous_causes)
+        self._schedule_timeout_check_by(op.executing_since + self._config.replica_timeout_us)
 
     def _fail_after_failed_read(self, op: Operation, reason: str) -> None:
         detail = f"not written: this update must read the key from a quorum first ({reason})"
@@ -150,7 +150,7 @@ class Coordinator:
         if isinstance(request, GetRequest):
             self.reads.begin(op, request)
             self._awaiting_speculation.append(op.number)
-            self._ensure_timer_by(op.started + self.reads.speculation_delay())
+            self._schedule_timeout_check_by(op.started + self.reads.speculation_delay())
         else:
             self.writes.begin(op, request)
         if not self._timer_due:
@@ -226,7 +226,7 @@ class Coordinator:
         self._timer_due = due
         self._out.set_timer(("ops",), due)
 
-    def _ensure_timer_by(self, deadline_us: int) -> None:
+    def _schedule_timeout_check_by(self, deadline_us: int) -> None:
         """Make sure that the timer for pending operations fires no later than the time `deadline_us`."""
         if self._timer_due > deadline_us:
             self._timer_due = deadline_us
@@ -273,7 +273,7 @@ class Coordinator:
                 self.reads.send_speculative_read(op)
 
     def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
-        self._out.swap_causes(op.causes)
+        self._out.swap_causing_fact_ids(op.causes)
         if isinstance(op.request, GetRequest):
             self.reads.replace_replica(op, unresponsive_node)
         else:

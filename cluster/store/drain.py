@@ -203,7 +203,7 @@ class Drain:
         ring = self._placement.ring
         if self._out.name in ring.members:
             return
-        assignments = self._assign_partitions()
+        assignments = self._partitions_by_new_owner()
         for name in ring.members:
             if not self._members.is_alive(name):
                 continue
@@ -213,7 +213,7 @@ class Drain:
             owner.asked = tuple(sorted(assignments.get(name, ())))
             self._members.send(name, DrainAsk(owner.number, owner.asked))
 
-    def _assign_partitions(self) -> dict[NodeId, list[int]]:
+    def _partitions_by_new_owner(self) -> dict[NodeId, list[int]]:
         """Choose which node should fetch each of this node's remaining partitions. Return the
         partitions, grouped by the chosen node.
 
@@ -232,7 +232,7 @@ class Drain:
                 assignments.setdefault(recipient, []).append(partition)
         return assignments
 
-    def on_response(self, response: DrainAnswer, sender: NodeId) -> None:
+    def on_new_owner_progress(self, response: DrainAnswer, sender: NodeId) -> None:
         owner = self._owners.get(sender)
         if owner is None or owner.number != response.number:
             return
@@ -302,7 +302,7 @@ class Drain:
 
     # --- responding to other draining nodes ---------------------------------------------------
 
-    def on_request(self, request: DrainAsk, sender: NodeId) -> None:
+    def on_draining_peer_poll(self, request: DrainAsk, sender: NodeId) -> None:
         if sender not in self._members.claims:
             return
         answer = DrainAnswer(

@@ -207,7 +207,7 @@ class Hints:
         batch = _HintBatch(self._out.now, {}, [], is_down)
         locations = list(hints)[: self._config.hint_batch]
         drops: list[DiskWrite] = []
-        traced = self._out.may_trace(4)
+        traced = self._out.try_use_trace_budget(4)
         for location in locations:
             partition, key = location
             record = self._records.load(partition, key)

@@ -183,7 +183,7 @@ class MerkleTrees:
         leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
         self._changed_at[partition, leaf] = self._out.now
         if len(self._changed_at) > self._prune_threshold:
-            self._prune_change_times()
+            self._prune_leaf_change_times()
         if partition not in self._invalid:
             leaves = self._leaves.get(partition)
             if leaves is None:
@@ -194,7 +194,7 @@ class MerkleTrees:
         if build is not None and build.partition == partition and key_position <= build.at:
             build.leaves[leaf] ^= xor_delta
 
-    def _prune_change_times(self) -> None:
+    def _prune_leaf_change_times(self) -> None:
         cutoff = self._out.now - self._config.quiet_us
         self._changed_at = {leaf: at for leaf, at in self._changed_at.items() if at > cutoff}
         self._prune_threshold = max(HOT_MAX, 2 * len(self._changed_at))

@@ -78,7 +78,7 @@ class MisplacedCopies:
         self._dropping.clear()
         self.rescan_partitions()
 
-    def unconfirmed_partitions(self, owner: NodeId) -> list[int]:
+    def partitions_to_compare_with(self, owner: NodeId) -> list[int]:
         """Return the partitions that still have to be compared with the node `owner`, in
         round-robin order.
 
@@ -92,7 +92,7 @@ class MisplacedCopies:
         last_compared = self._last_compared.get(owner, -1)
         return sorted(partitions, key=lambda p: (p <= last_compared, p))
 
-    def count_confirmed_owners(self, partition: int) -> int:
+    def count_synced_owners(self, partition: int) -> int:
         """Count the owners of a partition that have confirmed that all of this node's data for the
         partition is on their disks.
         """

@@ -254,9 +254,9 @@ class OpenOperations:
         if requested and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
             recent.append(now)
             return True
-        return self._out.may_trace(MESSAGES_PER_OPERATION)
+        return self._out.try_use_trace_budget(MESSAGES_PER_OPERATION)
 
-    def begin_suboperation(self, op: Operation) -> Operation:
+    def fork_background_operation(self, op: Operation) -> Operation:
         """Open a copy of an operation that runs in the background, with its own full timeout.
 
         The client of the original operation doesn't have to wait for the copy.
@@ -280,7 +280,7 @@ class OpenOperations:
         """Create the internal read that runs before a CRDT update. The read isn't counted as a
         client operation.
         """
-        read = self.begin_suboperation(op)
+        read = self.fork_background_operation(op)
         read.request = GetRequest(op.request.key)
         read.on_result = on_result
         op.awaited_read = read.number

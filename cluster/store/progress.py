@@ -193,7 +193,7 @@ class SourceSelector:
         fetched_from = transfer.asked | transfer.merged
         return owners <= fetched_from and live_members <= fetched_from
 
-    def count_replaced_disks(self, partition: int) -> int:
+    def count_owners_with_new_disks(self, partition: int) -> int:
         """Count the owners of a partition that may have lost their data at the same time as this
         node.
 

@@ -34,7 +34,13 @@ from cluster.store.placement import Placement
 from cluster.store.replica import Replica
 from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
 from cluster.values.typed_records import is_reserved_type
-from cluster.values.versions import Versions, has_value, includes_versions, merge, was_ever_written
+from cluster.values.versions import (
+    Versions,
+    contains_or_supersedes,
+    has_value,
+    merge,
+    was_ever_written,
+)
 
 
 class Reads:
@@ -79,7 +85,7 @@ class Reads:
             self._query_replica(op, node)
         if op.values and not op.answered and not self._can_return_early(op):
             # The key probably doesn't exist, so querying all nodes now saves a round trip.
-            self._query_remaining(op)
+            self._query_remaining_nodes(op)
 
     def _query_next_replica(self, op: Operation) -> None:
         if not op.candidates or op.answered:
@@ -93,11 +99,11 @@ class Reads:
         if node == self._out.name:
             versions = self._replica.read(op.partition, key)
             receiving, owner = op.partition in self.receiving, self._placement.owns(op.partition)
-            self.on_replica_response(op.number, node, versions, receiving=receiving, owner=owner)
+            self.on_read_response(op.number, node, versions, receiving=receiving, owner=owner)
             return
         self._operations.send(op, node, ReplicaRead(op.number, op.partition, key))
 
-    def on_replica_response(
+    def on_read_response(
         self, number: int, node: NodeId, versions: Versions, *, receiving: bool, owner: bool
     ) -> None:
         """Handle a replica's response to a read. `owner` is true if the replica owns the partition
@@ -172,15 +178,15 @@ class Reads:
         if self._can_return_early(op):
             self._finish(op)
             return
-        self._query_remaining(op)
+        self._query_remaining_nodes(op)
         if op.answered or op.pending.keys() - op.replaced:
             return
-        if self._is_proven_absent(op):
+        if self._is_key_proven_absent(op):
             self._finish(op)
         else:
             self._fail(op)
 
-    def _query_remaining(self, op: Operation) -> None:
+    def _query_remaining_nodes(self, op: Operation) -> None:
         remaining = list(op.candidates)[: self._config.witnesses_max]
         op.candidates.clear()
         op.pending.update(dict.fromkeys(remaining, NOBODY))
@@ -204,7 +210,7 @@ class Reads:
             return False
         return was_ever_written(op.versions)
 
-    def _is_proven_absent(self, op: Operation) -> bool:
+    def _is_key_proven_absent(self, op: Operation) -> bool:
         """Return whether the read has proved that the key doesn't exist.
 
         That is the case when so many owners lack the key that the remaining owners can't form a
@@ -261,7 +267,7 @@ class Reads:
 
     def handle_timeout(self, op: Operation) -> None:
         """Finish or fail a read whose deadline has passed."""
-        if self._has_quorum(op) and (self._can_return_early(op) or self._is_proven_absent(op)):
+        if self._has_quorum(op) and (self._can_return_early(op) or self._is_key_proven_absent(op)):
             self._finish(op)
         else:
             self._fail(op)
@@ -302,7 +308,7 @@ class Reads:
             for node, versions in op.values.items()
             if versions is not op.versions
             and node in owners
-            and not includes_versions(versions, op.versions)
+            and not contains_or_supersedes(versions, op.versions)
         ]
         if not stale_owners:
             return

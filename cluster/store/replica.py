@@ -18,12 +18,12 @@ from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
+from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, merge_receipts
 from cluster.values.rooms import (
     FENCED,
     NO_TOKEN,
     Token,
-    find_blocking_token,
+    find_newer_fencing_token,
     format_fence_error,
     room_name_from_key,
 )
@@ -264,7 +264,7 @@ class Replica:
                     return Refusal(409, "does not fit", f"not written: {result.why}")
                 return result
 
-    def find_blocking_token(self, partition: int, key: bytes, versions: Versions) -> Token:
+    def find_newer_fencing_token(self, partition: int, key: bytes, versions: Versions) -> Token:
         """Check whether a write comes from an outdated owner of a room. Return the newer fencing
         token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
@@ -276,7 +276,7 @@ class Replica:
             or (record := self._records.load(partition, key)) is None
         ):
             return NO_TOKEN
-        return find_blocking_token(record.versions, versions)
+        return find_newer_fencing_token(record.versions, versions)
 
     def write(
         self,
@@ -323,7 +323,7 @@ class Replica:
         if not recalled:
             return stored
         applied = tuple(r for r in recalled if stored.context.get(r.actor, 0) >= r.counter)
-        return Versions(stored.context, stored.siblings, join_receipts(stored.receipts, applied))
+        return Versions(stored.context, stored.siblings, merge_receipts(stored.receipts, applied))
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes to which this node must deliver a write later (hinted handoff). The
@@ -352,7 +352,7 @@ class Replica:
                         on_stored(f"{self._out.name} has reached its limit of hints for {target}")
                     return
                 writes.append(hint)
-            if self._out.may_trace():
+            if self._out.try_use_trace_budget():
                 depth = self._hints.count_for_target(targets[0])
                 self._out.emit(HintStored(targets[0], format_key(key), depth))
         elif hint_for and hint_for != self._out.name:
@@ -373,4 +373,4 @@ def _find_higher_fencing_token(
     counter = after.context[writer_id]
     minted = tuple(s for s in after.siblings if (s.actor, s.counter) == (writer_id, counter))
     others = tuple(s for s in after.siblings if s not in minted)
-    return find_blocking_token(Versions(before.context, others), Versions({}, minted))
+    return find_newer_fencing_token(Versions(before.context, others), Versions({}, minted))

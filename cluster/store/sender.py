@@ -48,9 +48,9 @@ class TransferSource:
         ever since.
         """
 
-    def restore(self, complete: tuple[int, ...]) -> None:
+    def restore_complete_partitions(self, partitions: tuple[int, ...]) -> None:
         """Restore the set of complete partitions that was saved before a restart."""
-        self.complete = set(complete) & set(self._placement.owned_partitions())
+        self.complete = set(partitions) & set(self._placement.owned_partitions())
 
     def mark_all_incomplete(self) -> None:
         """Mark every partition as incomplete, because this node might have missed writes."""
@@ -76,7 +76,7 @@ class TransferSource:
         """
         self._successors.pop(partition, None)
 
-    def is_complete_for(self, partition: int, requester: NodeId) -> bool:
+    def has_full_partition_for(self, partition: int, requester: NodeId) -> bool:
         """Return whether this node has all of the data that `requester` needs for a partition."""
         return partition in self.complete or requester in self._successors.get(partition, ())
 
@@ -87,7 +87,7 @@ class TransferSource:
             return
         partition = fetch.partition
         refused = ""
-        is_complete = self.is_complete_for(partition, requester)
+        is_complete = self.has_full_partition_for(partition, requester)
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:

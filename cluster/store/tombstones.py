@@ -226,7 +226,7 @@ class Reaper:
             if self._out.now - round_.started < self._config.round_timeout_us:
                 return
             self._round = None
-            self._report_blocked(
+            self._report_removal_blocked(
                 round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond"
             )
         partition, rows = self._next_partition_with_old_tombstones()
@@ -234,7 +234,7 @@ class Reaper:
             return
         for name in self._members_with_data():
             if name != self._out.name and not self._members.is_alive(name):
-                self._report_blocked(partition, len(rows), f"{name} to return")
+                self._report_removal_blocked(partition, len(rows), f"{name} to return")
                 return
         self._propose_removal(partition, rows)
 
@@ -287,7 +287,9 @@ class Reaper:
 
     def _members_with_data(self) -> tuple[NodeId, ...]:
         """Return every known member whose disk might still contain data, including this node."""
-        return tuple(n for n, claim in sorted(self._members.claims.items()) if may_have_data(claim))
+        return tuple(
+            n for n, claim in sorted(self._members.claims.items()) if member_may_have_data(claim)
+        )
 
     def _propose_removal(self, partition: int, tombstones: RecordPage) -> None:
         self._number += 1
@@ -302,12 +304,12 @@ class Reaper:
                 self._members.send(name, proposal)
         self._vote_on_proposal(proposal, self._out.name)
 
-    def _report_blocked(self, partition: int, key_count: int, reason: str) -> None:
+    def _report_removal_blocked(self, partition: int, key_count: int, reason: str) -> None:
         if reason != self._waiting_on:
             self._waiting_on = reason
             self._out.emit(ReapingWaited(partition, key_count, reason))
 
-    def on_response(self, response: ReapAnswer, sender: NodeId) -> None:
+    def on_removal_vote(self, response: ReapAnswer, sender: NodeId) -> None:
         """Handle a member's response to this node's proposal to remove tombstones. When every
         member has agreed, commit the removal.
         """
@@ -323,7 +325,7 @@ class Reaper:
                 self._members.send(sender, write, key=key)
         if not round_.agreed:
             self._round = None
-            self._report_blocked(
+            self._report_removal_blocked(
                 round_.partition, len(round_.rows), f"{sender} to store only the same tombstones"
             )
         elif not round_.waiting:
@@ -342,7 +344,7 @@ class Reaper:
 
     # --- confirming ---------------------------------------------------------------------------
 
-    def on_proposal(self, proposal: ReapAsk, sender: NodeId) -> None:
+    def on_removal_proposal(self, proposal: ReapAsk, sender: NodeId) -> None:
         """Validate another node's proposal to remove tombstones, and respond to it."""
         is_valid = proposal.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(proposal.rows) <= self._config.batch:
@@ -377,11 +379,11 @@ class Reaper:
 
     def _respond(self, proposer: NodeId, response: ReapAnswer) -> None:
         if proposer == self._out.name:
-            self.on_response(response, proposer)
+            self.on_removal_vote(response, proposer)
         else:
             self._members.send(proposer, response)
 
-    def on_commit(self, commit: ReapCommit, sender: NodeId) -> None:
+    def on_removal_commit(self, commit: ReapCommit, sender: NodeId) -> None:
         """Handle the notice that every member has agreed to remove a batch of tombstones, by
         deleting them locally.
         """
@@ -406,7 +408,7 @@ class Reaper:
             self._out.persist(tuple(writes))
 
 
-def may_have_data(claim: Claim) -> bool:
+def member_may_have_data(claim: Claim) -> bool:
     """Return whether a member's disk might contain cluster data.
 
     A dead or removed member can return with all of its data, and so can a member that left without

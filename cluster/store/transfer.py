@@ -127,10 +127,12 @@ class Transfers:
 
     # --- tracking incomplete partitions -------------------------------------------------------
 
-    def restore(self, complete: tuple[int, ...], unproven: tuple[int, ...] = ()) -> None:
+    def resume_after_restart(
+        self, complete_partitions: tuple[int, ...], unverified_partitions: tuple[int, ...] = ()
+    ) -> None:
         """Resume the transfers that were in progress before a restart, using the saved ring."""
-        self.unproven.update(unproven)
-        self.source.restore(complete)
+        self.unproven.update(unverified_partitions)
+        self.source.restore_complete_partitions(complete_partitions)
         blob = self._records.meta("cancelled")
         if blob:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
@@ -169,7 +171,7 @@ class Transfers:
         self.source.on_ring_changed(old, new)
         self._selector.on_ring_changed(new)
         for transfer in list(self._transfers.values()):
-            self._release_source(transfer)
+            self._stop_fetching_from_source(transfer)
             transfer.retry_at = transfer.waited = 0
             # A source that has left the ring might have accepted a write behind its last page, so
             # its transfer restarts.
@@ -224,7 +226,7 @@ class Transfers:
         return tuple(self._transfers[p].status_row(now, needed) for p in sorted(self._transfers))
 
     def _remove_transfer(self, partition: int) -> None:
-        self._release_source(self._transfers.pop(partition))
+        self._stop_fetching_from_source(self._transfers.pop(partition))
         if partition in self._stored:
             self._stored.discard(partition)
             self._out.persist((PutMeta(_progress_meta_key(partition), b""),))
@@ -265,7 +267,7 @@ class Transfers:
             self._out.reply(request, Refusal(409, "no such transfer", detail))
             return
         if command.act == "cancel" and not transfer.cancelled:
-            self._release_source(transfer)
+            self._stop_fetching_from_source(transfer)
             transfer.cancelled = True
             transfer.waiting_on = CANCELLED
             self._cancelled.add(partition)
@@ -315,7 +317,7 @@ class Transfers:
             wait = self._throttle.wait_us(now)
             self._out.set_timer(("transfers",), now + (wait or self._config.transfer_retry_us))
 
-    def _release_source(self, transfer: PartitionTransfer) -> None:
+    def _stop_fetching_from_source(self, transfer: PartitionTransfer) -> None:
         """Stop fetching from the current source, but keep its progress."""
         self._by_number.pop(transfer.number, None)
         transfer.number = 0
@@ -327,7 +329,7 @@ class Transfers:
         """
         self._out.emit(TransferStalled(transfer.partition, transfer.source, reason))
         transfer.unresponsive.add(transfer.source)
-        self._release_source(transfer)
+        self._stop_fetching_from_source(transfer)
 
     def _continue_transfer(self, transfer: PartitionTransfer) -> None:
         if self._selector.is_complete(transfer):
@@ -388,7 +390,7 @@ class Transfers:
         if transfer is None or transfer.number != page.number or transfer.source != sender:
             return
         if page.refused:
-            self._release_source(transfer)
+            self._stop_fetching_from_source(transfer)
             self._set_waiting(transfer, page.refused)
             return  # The retry timer repeats the request.
         if sender not in transfer.incomplete_sources or page.complete:
@@ -444,7 +446,7 @@ class Transfers:
             return
         transfer.number = 0
         if error:
-            self._release_source(transfer)
+            self._stop_fetching_from_source(transfer)
             self._set_waiting(transfer, "the disk to store the received data")
             return
         transfer.keys += new_progress.keys - transfer.current_progress.keys
@@ -457,15 +459,17 @@ class Transfers:
             else:
                 self.run_pending()  # The timer continues the transfer when the rate limit allows it.
             return
-        self._finish_source(transfer, new_progress)
+        self._finish_fetch_from_source(transfer, new_progress)
         self._continue_transfer(transfer)
         self.run_pending()
 
-    def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
+    def _finish_fetch_from_source(
+        self, transfer: PartitionTransfer, new_progress: SourceProgress
+    ) -> None:
         source = transfer.source
         sent_nothing = self._selector.is_repeat_fetch(transfer) and new_progress.incomplete
         elapsed = self._out.now - transfer.started
-        self._release_source(transfer)
+        self._stop_fetching_from_source(transfer)
         del transfer.progress[source]
         transfer.unresponsive.discard(source)
         transfer.asked.add(source)
@@ -514,7 +518,10 @@ class Transfers:
         """
         if len(transfer.merged) >= self._selector.count_sources_needed():
             self.unproven.discard(transfer.partition)
-        elif self._selector.count_replaced_disks(transfer.partition) >= self._config.write_quorum:
+        elif (
+            self._selector.count_owners_with_new_disks(transfer.partition)
+            >= self._config.write_quorum
+        ):
             self.unproven.add(transfer.partition)
 
     def on_peer_lost(self, name: NodeId) -> None:

@@ -256,9 +256,11 @@ class Writes:
         self._operations.finish(op, response, "maybe written")
 
 
-def _record_duplicate_write(op: Operation, request: WriteRequest, applied: Receipts) -> None:
-    """Record that the attempts with the receipts `applied` have already made this write."""
+def _record_duplicate_write(
+    op: Operation, request: WriteRequest, earlier_receipts: Receipts
+) -> None:
+    """Record that the attempts with the receipts `earlier_receipts` have already made this write."""
     context = {} if isinstance(request, UpdateRequest) else request.context
-    for receipt in applied:
+    for receipt in earlier_receipts:
         context = join_contexts(context, {receipt.actor: receipt.counter})
     op.earlier_context = context

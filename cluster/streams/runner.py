@@ -18,9 +18,9 @@ from collections import deque
 from random import Random
 
 from cluster.config import FlowConfig
-from cluster.effects import KnownFlows
+from cluster.effects import KnownPipelines
 from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
-from cluster.inputs import FlowCommand, FlowQuery, FlowRequest, FlowStop
+from cluster.inputs import FlowRequest, PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.membership.membership import Membership
 from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, Refusal
 from cluster.outbox import Outbox
@@ -57,31 +57,31 @@ class Pipelines:
 
     # --- client requests ----------------------------------------------------------------------
 
-    def handle_request(self, request: FlowRequest) -> KnownFlows | Refusal | None:
+    def handle_request(self, request: FlowRequest) -> KnownPipelines | Refusal | None:
         """Handle a request to start, stop or list pipelines."""
         match request:
-            case FlowQuery():
+            case PipelinesQuery():
                 self._run_stages()
                 rows = tuple(
                     (s.entry.spec.name, s.metrics_row(self._out.now)) for s in self._sorted_stages()
                 )
-                return KnownFlows(self.registry.all(), rows)
-            case FlowCommand(spec):
+                return KnownPipelines(self.registry.all(), rows)
+            case StartPipelineCommand(spec):
                 known = self.registry.get(spec.name)
                 refusal = self._validate(spec, known)
                 if refusal is None:
-                    self._announce_and_apply(
+                    self._announce_and_apply_spec(
                         FlowEntry(spec, self._next_version(known), self._out.name)
                     )
                 return refusal
-            case FlowStop(name):
+            case StopPipelineCommand(name):
                 known = self.registry.get(name)
                 if known is None or known.stopped:
                     return Refusal(
                         404, "no such flow", f"no pipeline named {name[:32]!r} is running"
                     )
                 version = self._next_version(known)
-                self._announce_and_apply(
+                self._announce_and_apply_spec(
                     FlowEntry(known.spec, version, self._out.name, stopped=True)
                 )
                 return None
@@ -112,7 +112,7 @@ class Pipelines:
             return Refusal(503, "too many flows", limit)
         return None
 
-    def _announce_and_apply(self, entry: FlowEntry) -> None:
+    def _announce_and_apply_spec(self, entry: FlowEntry) -> None:
         for name in self._members.peers(MemberState.SUSPECT):
             self._send(name, FlowAnnouncement((entry,)))
         self._apply_if_newer(entry)
@@ -229,7 +229,7 @@ class Pipelines:
             self._due = None
             self._run_stages()
         else:
-            self._check_links()
+            self._check_stage_links()
 
     def _run_stages(self) -> None:
         """Run all stages until none can make progress, and set a timer for the next pending work."""
@@ -252,7 +252,7 @@ class Pipelines:
                 else:
                     self._apply_items(body, self._out.name)
         for key, stage in self.stages.items():
-            self._report_losses(key, stage)
+            self._report_lost_items(key, stage)
             at = stage.next_arrival_time()
             if at is not None:
                 next_at.append(at)
@@ -333,7 +333,7 @@ class Pipelines:
 
     # --- periodic checks -----------------------------------------------------------------------
 
-    def _check_links(self) -> None:
+    def _check_stage_links(self) -> None:
         """Run the periodic check of the links between stages. Each stage repeats its request for
         items. The check also detects failed or restarted neighbours and missing items.
         """
@@ -358,7 +358,7 @@ class Pipelines:
 
     # --- reporting ----------------------------------------------------------------------------
 
-    def _report_losses(self, stage_key: tuple[str, int], stage: PipelineStage) -> None:
+    def _report_lost_items(self, stage_key: tuple[str, int], stage: PipelineStage) -> None:
         """Report a stage's losses as events. One event is emitted when its queue first overflows,
         and another whenever its count of lost items changes.
         """

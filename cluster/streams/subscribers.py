@@ -17,9 +17,9 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from cluster.config import SECOND, ObserveConfig, SpreadConfig, TimeUs
-from cluster.effects import ScatterResult
+from cluster.effects import PerSubscriberPublishResult
 from cluster.facts import TopicDelivered, TopicPublished
-from cluster.inputs import RequestId, ScatterCommand
+from cluster.inputs import PublishPerSubscriberCommand, RequestId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     TOPIC_CHARACTERS_MAX,
@@ -248,7 +248,7 @@ class _PendingCountQuery(Struct):
     """
 
     request_id: RequestId
-    command: ScatterCommand
+    command: PublishPerSubscriberCommand
     due: int
     waiting: list[NodeId]
     found: dict[NodeId, int]
@@ -273,7 +273,9 @@ class SubscriberCountQuery:
         self._pending: dict[int, _PendingCountQuery] = {}
         self._number = out.numbers
 
-    def count_subscribers_and_send(self, request_id: RequestId, command: ScatterCommand) -> None:
+    def count_subscribers_and_send(
+        self, request_id: RequestId, command: PublishPerSubscriberCommand
+    ) -> None:
         """Query the subscriber counts, and send the message once all members respond or the query
         times out.
         """
@@ -321,4 +323,6 @@ class SubscriberCountQuery:
         census = self._pending.pop(query_id)
         command, counts = census.command, dict(sorted(census.found.items()))
         refusal = self._subscribers.send_to_each(command.topic, command.payload, counts)
-        self._out.reply(census.request_id, refusal or ScatterResult(counts, tuple(census.waiting)))
+        self._out.reply(
+            census.request_id, refusal or PerSubscriberPublishResult(counts, tuple(census.waiting))
+        )

@@ -25,11 +25,11 @@ from cluster.effects import TopicHistory
 from cluster.facts import MessagesMissed
 from cluster.inputs import (
     BroadcastRequest,
-    LinksCommand,
-    ListenCommand,
     PublishCommand,
+    PublishPerSubscriberCommand,
     RequestId,
-    ScatterCommand,
+    SetBroadcastPeersCommand,
+    SetListenerCountCommand,
     SubscribeCommand,
     TopicQuery,
 )
@@ -76,7 +76,7 @@ StreamKey = tuple[NodeId, int]
 MissedCount = int
 
 
-class KeptMessage(Struct, frozen=True):
+class RetainedMessage(Struct, frozen=True):
     """A retained message and the time at which it reached this node."""
 
     item: BroadcastItem
@@ -99,7 +99,7 @@ class PublisherStream(Struct):
     """Number up to which every message has been received or abandoned."""
     above: set[int] = field(default_factory=set[int])
     """Numbers of the messages that were received after a gap."""
-    kept: dict[int, KeptMessage] = field(default_factory=dict[int, KeptMessage])
+    kept: dict[int, RetainedMessage] = field(default_factory=dict[int, RetainedMessage])
     forgotten: int = 0
     """Highest number of a message that has been evicted from `kept`."""
     first: int = 0
@@ -163,7 +163,7 @@ class MessageLog:
         if len(stream.above) >= self._config.early_max and item.number != stream.floor + 1:
             return False
         stream.mark_received(item.number)
-        stream.kept[item.number] = KeptMessage(item, now)
+        stream.kept[item.number] = RetainedMessage(item, now)
         self._topics.setdefault(item.topic, {})[key, item.number] = item
         self._order.append((key, item.number))
         self._bytes += len(item.payload)
@@ -243,7 +243,7 @@ class MessageLog:
                     continue
                 yield kept.item
 
-    def unrecoverable_positions(
+    def evicted_positions_peer_lacks(
         self, peer_positions: tuple[StreamPosition, ...]
     ) -> tuple[StreamPosition, ...]:
         """Find the messages that a peer is missing but that this node no longer keeps. Return one
@@ -333,7 +333,7 @@ class Topics:
     # --- requests -----------------------------------------------------------------------------
 
     def handle_request(self, request_id: RequestId, request: BroadcastRequest) -> None:
-        if not isinstance(request, ScatterCommand):
+        if not isinstance(request, PublishPerSubscriberCommand):
             self._out.reply(request_id, self._handle_request(request))
         elif refusal := self._validate(request.topic, request.payload):
             self._out.reply(request_id, refusal)
@@ -342,7 +342,11 @@ class Topics:
 
     def _handle_request(
         self,
-        request: PublishCommand | SubscribeCommand | ListenCommand | TopicQuery | LinksCommand,
+        request: PublishCommand
+        | SubscribeCommand
+        | SetListenerCountCommand
+        | TopicQuery
+        | SetBroadcastPeersCommand,
     ) -> BroadcastItem | Refusal | TopicHistory | None:
         match request:
             case PublishCommand(topic, payload, direct_copies) if direct_copies:
@@ -354,11 +358,11 @@ class Topics:
                 )
             case SubscribeCommand(topic, subscribers):
                 return self.subscribers.set_subscriber_count(topic, subscribers)
-            case ListenCommand(topic, listeners):
+            case SetListenerCountCommand(topic, listeners):
                 return self.subscribers.set_listener_count(topic, listeners)
             case TopicQuery(topic):
                 return TopicHistory(self.ledger.history(topic))
-            case LinksCommand(links):
+            case SetBroadcastPeersCommand(links):
                 self.given_links = tuple(n for n in links if n != self._members.me)
                 return None
 
@@ -521,7 +525,7 @@ class Topics:
         """
         before = self._out.now - self._config.exchange_settle_us
         page = next(self._paginate(self.ledger.messages_missing_from(body.heads, before)))
-        gone = self.ledger.unrecoverable_positions(body.heads)
+        gone = self.ledger.evicted_positions_peer_lacks(body.heads)
         if page.items or gone:
             self._members.send(sender, replace(page, gone=gone, recovered=True))
         if not body.answer and self.ledger.is_behind_peer(body.heads):

@@ -39,6 +39,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import DataConfig, TimeUs
+from cluster.errors import ErrorText
 from cluster.values.versions import (
     Actor,
     Context,
@@ -196,7 +197,7 @@ def is_removal(update: Update) -> bool:
     return isinstance(change, SetRemove | MapRemove)
 
 
-def needs_read_first(update: Update) -> bool:
+def needs_read_before_write(update: Update) -> bool:
     """Return whether the key should be read before this update is applied.
 
     That is true for removals and register assignments, because they affect only the values that the
@@ -268,7 +269,7 @@ def _add_to_counter_entry(
     return {dot: sum(entries[entry_dot] for entry_dot in actor_dots) + amount}, actor_dots
 
 
-def _counter_range_error(entries: CounterEntries) -> str:
+def _counter_range_error(entries: CounterEntries) -> ErrorText:
     if any(abs(amount) > ENTRY_MAX for amount in entries.values()):
         return "the counter would overflow its 64-bit range"
     return ""
@@ -337,7 +338,7 @@ def merge_set_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots
     return {element: dots for element, dots in joined.items() if dots}
 
 
-def _set_size_error(members: Members, limits: DataConfig) -> str:
+def _set_size_error(members: Members, limits: DataConfig) -> ErrorText:
     if len(members) > limits.set_elements_max:
         return f"the set would exceed the limit of {limits.set_elements_max} elements"
     return ""

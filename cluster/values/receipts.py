@@ -99,7 +99,7 @@ def find_receipts(receipts: Receipts, write_id: WriteId) -> Receipts:
     )
 
 
-def join_receipts(a: Receipts, b: Receipts) -> Receipts:
+def merge_receipts(a: Receipts, b: Receipts) -> Receipts:
     """Return the receipts that are in `a` or in `b`."""
     if not b or a == b:
         return a

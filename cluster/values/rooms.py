@@ -125,7 +125,7 @@ def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
         return None
 
 
-def highest_token(versions: Versions) -> Token:
+def highest_fencing_token(versions: Versions) -> Token:
     checkpoints = (decode_checkpoint(s) for s in versions.siblings)
     return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
 
@@ -139,7 +139,7 @@ def format_fence_error(higher_token: Token, node: str) -> str:
     return f"{FENCED} by token {higher_token.number} of {higher_token.node or 'nobody'}, known to {node}"  # verbatim
 
 
-def parse_fence_number(error_message: str) -> int:
+def parse_fencing_token_number(error_message: str) -> int:
     """Extract the number of a fencing token from an error message. Nodes of release 0.1 report the
     number only in this way. Return 0 if the message has no number.
     """
@@ -154,10 +154,10 @@ def blocking_token_number(reported_number: int, error_message: str) -> int:
     message is read only if the field is unset, which is the case if a node of release 0.1 sent or
     relayed it.
     """
-    return reported_number or parse_fence_number(error_message)
+    return reported_number or parse_fencing_token_number(error_message)
 
 
-def find_blocking_token(stored: Versions, incoming: Versions) -> Token:
+def find_newer_fencing_token(stored: Versions, incoming: Versions) -> Token:
     """Check whether a write to a room's record comes from an outdated owner. Return the stored
     fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
@@ -170,8 +170,8 @@ def find_blocking_token(stored: Versions, incoming: Versions) -> Token:
     unseen = tuple(s for s in stored.siblings if incoming.context.get(s.actor, 0) < s.counter)
     if not unseen:
         return NO_TOKEN
-    unseen_token = highest_token(Versions({}, unseen))
-    return unseen_token if unseen_token > highest_token(incoming) else NO_TOKEN
+    unseen_token = highest_fencing_token(Versions({}, unseen))
+    return unseen_token if unseen_token > highest_fencing_token(incoming) else NO_TOKEN
 
 
 class CallbackContext(Struct, frozen=True):

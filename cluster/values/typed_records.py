@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import DataConfig, TimeUs
+from cluster.errors import ErrorText
 from cluster.undecodable import UNDECODABLE
 from cluster.values.crdt import (
     TYPE_OF,
@@ -103,11 +104,11 @@ def merged_crdt_state(versions: Versions) -> CrdtState | None:
         return None
     state = reduce(merge_states, states)
     if isinstance(state, AddWinsSet) and versions.receipts:
-        return _drop_repeated_additions(state, versions.receipts)
+        return _drop_resurrected_additions(state, versions.receipts)
     return state
 
 
-def _drop_repeated_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSet:
+def _drop_resurrected_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSet:
     """Remove each addition of an element for which another attempt has already been removed."""
     attempts: dict[bytes, set[Dot]] = {}
     for receipt in receipts:
@@ -127,7 +128,7 @@ def _keep_dots_with_receipts(
     old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
 ) -> AddWinsSet:
     """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
-    `_drop_repeated_additions` would mistake the replacement for a removal.
+    `_drop_resurrected_additions` would mistake the replacement for a removal.
     """
     receipted = {(receipt.actor, receipt.counter) for receipt in receipts}
     members = dict(new.members)
@@ -195,7 +196,7 @@ def _with_seen_dots(state: CrdtState, additional_dots: SeenDots) -> CrdtState:
     return msgspec.structs.replace(state, seen=merge_seen_dots(state.seen, additional_dots))
 
 
-def _field_type_error(state: CrdtState, update: Update) -> str:
+def _field_type_error(state: CrdtState, update: Update) -> ErrorText:
     if not isinstance(state, FieldMap) or not isinstance(update, MapUpdate):
         return ""
     update_type = TYPE_OF[type(update.update)]

@@ -25,7 +25,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import TimeUs
-from cluster.values.receipts import Receipts, has_one_new_receipt, join_receipts, trim_receipts
+from cluster.values.receipts import Receipts, has_one_new_receipt, merge_receipts, trim_receipts
 
 TYPED_PREFIX: Final = "application/vnd.masterless."
 """Prefix of the content types of typed values (`cluster.values.crdt`)."""
@@ -120,7 +120,7 @@ def merge(a: Versions, b: Versions) -> Versions:
     merged = Versions(join_contexts(a.context, b.context), tuple(kept))
     if not a.receipts and not b.receipts:
         return merged
-    receipts = join_receipts(a.receipts, b.receipts)
+    receipts = merge_receipts(a.receipts, b.receipts)
     deleted = (
         *_crdt_siblings_deleted_by(a, b, receipts),
         *_crdt_siblings_deleted_by(b, a, receipts),
@@ -131,7 +131,7 @@ def merge(a: Versions, b: Versions) -> Versions:
 def with_receipts(versions: Versions, receipts: Receipts) -> Versions:
     """Return the same versions with additional receipts."""
     live = [(s.actor, s.counter) for s in versions.siblings]
-    joined = trim_receipts(join_receipts(versions.receipts, receipts), live)
+    joined = trim_receipts(merge_receipts(versions.receipts, receipts), live)
     return Versions(versions.context, versions.siblings, joined)
 
 
@@ -178,7 +178,7 @@ def _crdt_siblings_deleted_by(
     return typed if has_nothing_new else ()
 
 
-def includes_versions(container: Versions, candidate: Versions) -> bool:
+def contains_or_supersedes(container: Versions, candidate: Versions) -> bool:
     """Return whether `container` already contains or supersedes every version in `candidate`."""
     merged = merge(container, candidate)
     return merged is container or same_versions(merged, container)

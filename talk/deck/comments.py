@@ -248,7 +248,7 @@ class _RejectedYamlError(Exception):
     """Raised for valid YAML that decks don't allow, such as very deep nesting."""
 
 
-class _BoundedLoader(yaml.BaseLoader):
+class _SizeLimitedYamlLoader(yaml.BaseLoader):
     """A YAML loader that guards against malicious input.
 
     The loader rejects deep nesting, aliases that expand to too much content, and escaped control
@@ -296,7 +296,7 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
     constructed.
     """
     try:
-        return yaml.load(text, Loader=_BoundedLoader)
+        return yaml.load(text, Loader=_SizeLimitedYamlLoader)
     except _RejectedYamlError as error:
         raise source.error(line, f"the YAML {error}") from None
     except yaml.MarkedYAMLError as error:

@@ -43,9 +43,9 @@ def extract_block(text: str, first_line: str) -> tuple[str, ...]:
         index for index, line in enumerate(lines) if _normalize_spaces(line).startswith(prefix)
     ]
     if len(matches) != 1:
-        raise ExcerptError(_describe_mismatch(lines, first_line.strip(), matches))
+        raise ExcerptError(_no_unique_match_message(lines, first_line.strip(), matches))
     first = matches[0]
-    last = _find_block_end(lines, first)
+    last = _last_line_index_of_block(lines, first)
     return _dedent(lines[first : last + 1])
 
 
@@ -72,7 +72,7 @@ def _normalize_spaces(line: str) -> str:
     return " ".join(line.split())
 
 
-def _find_block_end(lines: Sequence[str], start_index: int) -> int:
+def _last_line_index_of_block(lines: Sequence[str], start_index: int) -> int:
     """Return the index of the last line of the block that starts at index `start_index`."""
     indent = _indent_width(lines[start_index])
     last, after_decorator = start_index, _is_decorator(lines[start_index])
@@ -104,7 +104,9 @@ def _dedent(lines: Sequence[str]) -> tuple[str, ...]:
     return tuple(line[margin:].rstrip() for line in lines)
 
 
-def _describe_mismatch(lines: Sequence[str], first_line: str, match_indexes: Sequence[int]) -> str:
+def _no_unique_match_message(
+    lines: Sequence[str], first_line: str, match_indexes: Sequence[int]
+) -> str:
     if match_indexes:
         line_numbers = ", ".join(str(index + 1) for index in match_indexes[:5])
         return (

@@ -37,7 +37,7 @@ class DeckLimitError(Exception):
         self.line = line
 
 
-class DeckBudget:
+class DeckSizeLimits:
     """Tracks a slide deck's size while it is parsed, such as its characters and lines, and enforces
     the size limits.
     """

@@ -90,7 +90,7 @@ def lint(deck: Deck) -> list[LintWarning]:
             actions, need = [], slide.need
         actions += slide_actions(slide)
         slide_warnings = [warning for check in CHECKS for warning in check(slide)]
-        slide_warnings += _check_trigger_nodes(slide, actions, need)
+        slide_warnings += _check_untriggerable_cues(slide, actions, need)
         slide_warnings.sort(key=lambda warning: warning.line)
         warnings += [replace(warning, path=slide.path) for warning in slide_warnings]
     return warnings
@@ -203,7 +203,7 @@ def _check_talk_duration(deck: Deck) -> Iterator[LintWarning]:
         )
 
 
-def _check_extra_slide_declares_cluster(slide: Slide) -> Iterator[LintWarning]:
+def _check_optional_slide_has_cluster(slide: Slide) -> Iterator[LintWarning]:
     if (slide.question or slide.appendix) and slide.cues and slide.need is None:
         message = (
             "a question or appendix slide must specify its cluster; add a line such as `start "
@@ -253,7 +253,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
             )
         elif claim.when == "within" and not slide.cues:
             message = "this claim has a deadline, but the slide has no cue that could make it true"
-        elif claim.when == "within" and _claims_agreement_before_detection(slide, claim):
+        elif claim.when == "within" and _is_agreement_checked_too_early(slide, claim):
             message = (
                 "this claim holds trivially, because the nodes still agree until they "
                 "detect the fault; claim what they detect, or use `at end`"
@@ -263,7 +263,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
         yield LintWarning(claim.line, message, "undecided")
 
 
-def _claims_agreement_before_detection(slide: Slide, claim: DeckClaim) -> bool:
+def _is_agreement_checked_too_early(slide: Slide, claim: DeckClaim) -> bool:
     """Return whether a slide's claim that the nodes agree is checked too early to prove anything.
 
     Right after a fault, the nodes still agree simply because none of them has detected the fault
@@ -281,7 +281,7 @@ def _claims_agreement_before_detection(slide: Slide, claim: DeckClaim) -> bool:
     return first is not None and first.verb in FAULTS and FAULTS[first.verb].makes_unresponsive
 
 
-def _check_trigger_nodes(
+def _check_untriggerable_cues(
     slide: Slide, actions: list[Act], spec: ClusterSpec
 ) -> Iterator[LintWarning]:
     """Yield a warning for each scripted cue that might never start.
@@ -330,7 +330,7 @@ CHECKS: Final = (
     _check_word_count,
     _check_notes,
     _check_slide_planned_time,
-    _check_extra_slide_declares_cluster,
+    _check_optional_slide_has_cluster,
     _check_cues,
     _check_claims,
     _check_code_languages,

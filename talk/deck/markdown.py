@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from talk.deck.code_attributes import apply_attributes, split_language_and_attributes
 from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
-from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckBudget, DeckLimitError
+from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckLimitError, DeckSizeLimits
 from talk.deck.model import Alignment, Block, BlockKind, StyledRun
 
 CONTROL_LANGUAGES: Final = ("live", "cue", "claim")
@@ -201,7 +201,7 @@ class _BoundedTokenList(list[Token]):
     is needed because a short table can have very many cells.
     """
 
-    def __init__(self, budget: DeckBudget) -> None:
+    def __init__(self, budget: DeckSizeLimits) -> None:
         super().__init__()
         self._budget = budget
 
@@ -210,7 +210,7 @@ class _BoundedTokenList(list[Token]):
         super().append(token)
 
 
-def _check_paragraph_limits(tokens: list[Token], budget: DeckBudget) -> None:
+def _check_paragraph_limits(tokens: list[Token], budget: DeckSizeLimits) -> None:
     """Reject text that would take the inline parser too long to process."""
     for token in tokens:
         line = token.map[0] + 1 if token.map else 1
@@ -237,9 +237,9 @@ def _check_nesting(tokens: list[Token], line: int = 1) -> None:
             _check_nesting(token.children, token.map[0] + 1 if token.map else line)
 
 
-def parse_markdown(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNode:
+def parse_markdown(text: str, budget: DeckSizeLimits | None = None) -> SyntaxTreeNode:
     """Parse one file of a deck. Raises `DeckLimitError`."""
-    used = budget or DeckBudget()
+    used = budget or DeckSizeLimits()
     used.count_usage("characters", len(text))
     used.count_usage("lines", text.count("\n"))
     tokens = _create_parser(used).parse(_indent_list_comments(text))
@@ -250,14 +250,14 @@ def parse_markdown(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNod
 def _parse_inline(text: str, line: int) -> SyntaxTreeNode:
     """Parse the text in an HTML block as a paragraph. Raises `DeckLimitError`."""
     try:
-        tokens = _create_parser(DeckBudget()).parseInline(text.strip())
+        tokens = _create_parser(DeckSizeLimits()).parseInline(text.strip())
         _check_nesting(tokens)
     except DeckLimitError as error:
         raise DeckLimitError(str(error), line) from None
     return SyntaxTreeNode(tokens)
 
 
-def _create_parser(budget: DeckBudget) -> MarkdownIt:
+def _create_parser(budget: DeckSizeLimits) -> MarkdownIt:
     def count_tokens(state: StateCore) -> None:
         state.tokens = _BoundedTokenList(budget)
 
@@ -281,7 +281,7 @@ def _indent_list_comments(text: str) -> str:
         return text
     lines = re.split(r"\r\n?|\n", text)
     in_list, comment_lines = False, list[int]()
-    for token in _create_parser(DeckBudget()).disable("inline").parse(text):
+    for token in _create_parser(DeckSizeLimits()).disable("inline").parse(text):
         if token.level or token.map is None:
             continue
         if token.type == "html_block":

@@ -154,7 +154,7 @@ class DeckClaim(Struct, frozen=True):
 TriggerKind = Literal["enter", "key", "after", "at"]
 
 
-class Trigger(Struct, frozen=True):
+class CueTrigger(Struct, frozen=True):
     """The event that starts a cue: entering the slide, a key press, a delay, or a condition
     becoming true.
     """
@@ -237,7 +237,7 @@ class Cue(Struct, frozen=True):
     the sequence.
     """
 
-    trigger: Trigger = Trigger()
+    trigger: CueTrigger = CueTrigger()
     steps: tuple[Step, ...] = ()
     alias: str = ""
     """The name by which claims refer to this cue. Such claims are timed from the cue's first

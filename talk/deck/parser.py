@@ -34,7 +34,7 @@ from talk.deck.grammar.conditions import Measures
 from talk.deck.grammar.cue_block import BlockContext
 from talk.deck.grammar.tokens import US, DeckSource, quote_for_error
 from talk.deck.inline import RawHtml
-from talk.deck.limits import DeckBudget, DeckLimitError, replace_control_chars
+from talk.deck.limits import DeckLimitError, DeckSizeLimits, replace_control_chars
 from talk.deck.markdown import (
     CONTROL_LANGUAGES,
     FILE,
@@ -174,7 +174,7 @@ class _DeckParser:
         self._include_stack: list[str] = []
         self._included = 0
         self._files: list[str] = []
-        self._budget = DeckBudget()
+        self._budget = DeckSizeLimits()
         self._slide_limit_reported = False
         """Whether the error about too many slides has already been reported."""
 
@@ -215,19 +215,19 @@ class _DeckParser:
         self._read_file(text, path)
         self._context = self._draft.context = outer
 
-    def _load_include(self, path: str, written_path: str, line: int) -> str:
-        """Return the text of an included file. `written_path` is its path as written in the deck."""
+    def _load_include(self, resolved_path: str, path_in_deck: str, line: int) -> str:
+        """Return the text of an included file. `path_in_deck` is its path as written in the deck."""
         source = self._context.source
         if self._load is None:
             raise source.error(
                 line, "this deck cannot include files, because it was not loaded from a file"
             )
-        self._files.append(path)
+        self._files.append(resolved_path)
         try:
-            return self._load(path)
+            return self._load(resolved_path)
         except (OSError, UnicodeError, ValueError) as error:
             raise source.error(
-                line, f"{quote_for_error(written_path)}: {_describe_read_error(error)}"
+                line, f"{quote_for_error(path_in_deck)}: {_describe_read_error(error)}"
             ) from None
 
     # --- Markdown nodes ----------------------------------------------------------------------------
@@ -253,7 +253,7 @@ class _DeckParser:
             case "fence" if code_block_language(node) in CONTROL_LANGUAGES:
                 self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
-                block = apply_attributes(source, self._parse_file_block(node, line), node.info)
+                block = apply_attributes(source, self._parse_code_excerpt(node, line), node.info)
                 self._draft.add_blocks([block], line)
             case _:
                 self._add_content(node)
@@ -280,9 +280,9 @@ class _DeckParser:
         context = self._context
         for item in parse_comment(context.source, *comment, context.collect_errors):
             with context.collect_errors():
-                self._apply_comment(item)
+                self._apply_directive(item)
 
-    def _parse_file_block(self, node: SyntaxTreeNode, line: int) -> Block:
+    def _parse_code_excerpt(self, node: SyntaxTreeNode, line: int) -> Block:
         """Return a code block with the excerpt that a `file` block selects."""
         source, content = self._context.source, node.content
         parsed = parse_settings(
@@ -353,7 +353,7 @@ class _DeckParser:
             case _:
                 self._draft.add_claims(lines, line)
 
-    def _apply_comment(self, item: DeckCommand | DeckSetting) -> None:
+    def _apply_directive(self, item: DeckCommand | DeckSetting) -> None:
         source = self._context.source
         if isinstance(item, DeckCommand):
             match item.name:

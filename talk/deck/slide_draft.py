@@ -90,7 +90,7 @@ class SlideDraft:
         return self.context.source
 
     @property
-    def _source_of_first_line(self) -> DeckSource:
+    def _starting_file(self) -> DeckSource:
         """The file in which the slide starts. After an include, the parser might be reading a
         different file.
         """
@@ -307,8 +307,7 @@ class SlideDraft:
             appendix is not None
             and self._parse_boolean(str(appendix.value), appendix.line, "appendix"),
             "jump_to_middle" in self._flags,
-            self._source_of_first_line.parse_duration_us(str(plan.value), plan.line, "plan")
-            / US["s"]
+            self._starting_file.parse_duration_us(str(plan.value), plan.line, "plan") / US["s"]
             if plan
             else 0.0,
             "skip_slide" in self._flags,
@@ -337,7 +336,7 @@ class SlideDraft:
             return 0
         text = str(setting.value)
         if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= maximum):
-            raise self._source_of_first_line.error(
+            raise self._starting_file.error(
                 setting.line,
                 f"{key} must be a number from 1 to {maximum}, not {quote_for_error(text)}",
             )
@@ -349,7 +348,7 @@ class SlideDraft:
             if claim.alias and claim.alias != END and claim.alias not in known:
                 hint = suggest_keyword(claim.alias, (*known, END))
                 with self.context.collect_errors():
-                    raise self._source_of_first_line.error(
+                    raise self._starting_file.error(
                         claim.line,
                         f"this slide has no cue named {quote_for_error(claim.alias)}; {hint}",
                     )
@@ -372,20 +371,20 @@ class SlideDraft:
             for arg in act.args
             for name in arg.split(",")
         ]
-        for condition, line in self._conditions_with_lines():
+        for condition, line in self._conditions_with_line_numbers():
             references += [(name, line) for name in condition.args if not condition.beam]
         for name, line in dict.fromkeys(references):
             with self.context.collect_errors():
                 if parse_node_number(name) > nodes:
-                    raise self._source_of_first_line.error(
+                    raise self._starting_file.error(
                         line, f"unknown node {name}; this slide has n1 to n{nodes}"
                     )
                 if name not in state.filled and parse_room_number(name) > state.need.rooms:
-                    raise self._source_of_first_line.error(
+                    raise self._starting_file.error(
                         line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )
 
-    def _conditions_with_lines(self) -> list[tuple[Predicate, int]]:
+    def _conditions_with_line_numbers(self) -> list[tuple[Predicate, int]]:
         conditions = [(claim.predicate, claim.line) for claim in self._claims if claim.predicate]
         for cue in self._cues:
             if cue.trigger.predicate:

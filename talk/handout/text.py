@@ -45,7 +45,7 @@ def footnotes_html(slide: Slide) -> str:
     for block in slide.blocks:
         if block.footnote:
             (mark, _), *runs = join_lines(block.lines)
-            text = _runs_html(runs, iter(block.links), slide.number)
+            text = _styled_text_html(runs, iter(block.links), slide.number)
             anchor = _footnote_id(slide.number, mark)
             notes.append(f'<p class="footnote" id="{anchor}">{escape(mark)}{text}</p>\n')
     return "".join(notes)
@@ -138,15 +138,15 @@ def _block_html(block: Block, slide_number: int) -> str:
 
 
 def _paragraph_html(block: Block, slide_number: int) -> str:
-    return _runs_html(join_lines(block.lines), iter(block.links), slide_number)
+    return _styled_text_html(join_lines(block.lines), iter(block.links), slide_number)
 
 
-def _runs_html(runs: Iterable[StyledRun], links: Iterator[str], slide_number: int) -> str:
-    """Convert styled text to HTML. Each run with the style `link` consumes one URL from `links`."""
+def _styled_text_html(runs: Iterable[StyledRun], urls: Iterator[str], slide_number: int) -> str:
+    """Convert styled text to HTML. Each run with the style `link` consumes one URL from `urls`."""
     parts: list[str] = []
     for text, style in runs:
         if style == "link":
-            url = next(links, "")
+            url = next(urls, "")
             html = _link_html(url, text) if _SAFE_TARGET.fullmatch(url) else escape(text)
         elif style == "note":
             html = f'<a href="#{_footnote_id(slide_number, text)}">{escape(text)}</a>'
@@ -183,7 +183,9 @@ def _table_html(block: Block, slide_number: int) -> str:
             attributes = f' style="text-align:{align}"' if align else ""
             if tag == "th":
                 attributes += f' scope="col"{_do_or_dont_css_class(line_text(cell))}'
-            cells.append(f"<{tag}{attributes}>{_runs_html(cell, links, slide_number)}</{tag}>")
+            cells.append(
+                f"<{tag}{attributes}>{_styled_text_html(cell, links, slide_number)}</{tag}>"
+            )
         return f"<tr>{''.join(cells)}</tr>"
 
     head, *body = block.cells or plain

@@ -20,7 +20,7 @@ from cluster.values.steps import MESSAGE_VERBS, parse_step
 from talk.deck.model import Act
 from talk.learn.backends import LessonBackend, RealTimeSimLessonBackend
 from talk.learn.card import ANSWER_TARGET
-from talk.learn.controls import KeyOrCommand, control_for_action, is_same_step
+from talk.learn.controls import KeyOrCommand, matches_step_command, user_input_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
@@ -31,9 +31,9 @@ from talk.learn.screen import (
     dim_frame,
     displayed_diagram,
     looped_animation_data,
+    paint_back_to_lesson_shortcut,
     paint_lesson,
     paint_lesson_footer,
-    paint_return_hint,
 )
 from talk.learn.session import FactForwarder, LessonSession
 from talk.learn.state import LessonState
@@ -48,7 +48,7 @@ from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions
 from tui.names import Action
-from tui.recording.timeline import is_drawable
+from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.overview import screen as home
@@ -142,7 +142,7 @@ class TutorialApp(MasterlessApp):
                     await asyncio.sleep(IDLE_S)
                 else:
                     await self.session.advance_one_tick()
-                    self._sync_with_lesson_page()
+                    self._focus_dashboard_on_step()
         finally:
             await self.animations.stop()
             if self.session is not None:
@@ -166,7 +166,7 @@ class TutorialApp(MasterlessApp):
         self.options = replace(self.options, title=title)
         self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
 
-    def _sync_with_lesson_page(self) -> None:
+    def _focus_dashboard_on_step(self) -> None:
         """Update the dashboard to match the current lesson page.
 
         Select the node that the page is about, and track the stored key that the page is about.
@@ -203,7 +203,7 @@ class TutorialApp(MasterlessApp):
             self.state.selection = replace(self.state.selection, screen="home", help=False)
         if is_guided and state.step.action is not None:
             self._select_pending_message_for(state.step.action)
-        node = control_for_action(state.step.action).node if is_guided else ""
+        node = user_input_for_action(state.step.action).node if is_guided else ""
         self.state.selection = replace(
             self.state.selection, selected=NodeId(node) if node else None
         )
@@ -217,13 +217,15 @@ class TutorialApp(MasterlessApp):
         self.steps.sync_with_simulator()
         if self.steps.view is not None and action.verb in MESSAGE_VERBS:
             for index, message in enumerate(self.steps.view.state.messages):
-                if is_same_step(action, message.to_command(parse_step(action.command_text).verb)):
+                if matches_step_command(
+                    action, message.to_command(parse_step(action.command_text).verb)
+                ):
                     self.steps.select_message_or_timer(index)
 
     # --- keys ------------------------------------------------------------------------------------
 
     def action_do(self, action: Action) -> None:
-        on_card = not (self.in_menu or self._is_starting()) and self._shows_lesson()
+        on_card = not (self.in_menu or self._is_starting()) and self._is_lesson_visible()
         if on_card and action in DIGITS and self.session and self.session.state.has_open_question:
             self._choose_answer(self.session.state, DIGITS[action])
         # The left and right arrows still select a node while the other arrows choose an answer.
@@ -257,23 +259,23 @@ class TutorialApp(MasterlessApp):
             action == "back" and self.state.selection.screen != "home" and not self._is_popup_open()
         ):
             super().perform_action("home")
-        elif not (self._shows_lesson() and self._try_handle_lesson_key(action)):
+        elif not (self._is_lesson_visible() and self._try_handle_lesson_key(action)):
             super().perform_action(action)
-        self._sync_with_lesson_page()
+        self._focus_dashboard_on_step()
 
     def _is_popup_open(self) -> bool:
         return (
             self.state.selection.help or bool(self.state.selection.term) or self.pointer.has_overlay
         )
 
-    def _shows_lesson(self) -> bool:
+    def _is_lesson_visible(self) -> bool:
         return self.state.selection.screen == "home" and not self._is_popup_open()
 
     def _is_starting(self) -> bool:
         session = self.session
         if session is None or self._requested is not None or session.is_starting:
             return True
-        return session.state.phase != "failed" and not is_drawable(self.feed.view)
+        return session.state.phase != "failed" and not has_state_to_draw(self.feed.view)
 
     def _handle_menu_key(self, action: Action) -> None:
         self.menu.handle_action(action)
@@ -327,12 +329,12 @@ class TutorialApp(MasterlessApp):
         state = session.state
         self.feed.playback.apply_command("live", self.feed.live_time())
         self.state.show_notice("")
-        control = control_for_action(state.step.action)
+        control = user_input_for_action(state.step.action)
         if self._page < self._pages - 1:
             self._page += 1
         elif state.has_failed_challenge:
             self.action_restart()
-        elif state.has_open_challenge:
+        elif state.has_unsolved_challenge:
             state.hint, self._page = (state.hint + 1) % (len(state.step.hints) + 1), 0
         elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
@@ -344,19 +346,21 @@ class TutorialApp(MasterlessApp):
         else:
             session.advance_lesson()
 
-    def _prompt_for_input(self, control: KeyOrCommand) -> None:
+    def _prompt_for_input(self, expected_input: KeyOrCommand) -> None:
         """Help a user who pressed Enter instead of performing the step's action.
 
         Select the action's node, if it has one. Then fill in the command line, or show which key to
         press.
         """
-        if control.node:
-            self.state.selection = replace(self.state.selection, selected=NodeId(control.node))
-        if control.command:
+        if expected_input.node:
+            self.state.selection = replace(
+                self.state.selection, selected=NodeId(expected_input.node)
+            )
+        if expected_input.command:
             self.command_line.open_prompt("command")
-            self.command_line.paste(control.command)
+            self.command_line.paste(expected_input.command)
         else:
-            self.state.show_notice(f"Press {control.key_label} to do this step yourself.")
+            self.state.show_notice(f"Press {expected_input.key_label} to do this step yourself.")
 
     # --- painting --------------------------------------------------------------------------------
 
@@ -383,7 +387,7 @@ class TutorialApp(MasterlessApp):
         if self.state.selection.screen != "home" or self.state.selection.help or scene.term:
             frame = super().frame(scene, width, height)
             if scene.typing is None and not scene.notice and not self._is_popup_open():
-                paint_return_hint(frame)
+                paint_back_to_lesson_shortcut(frame)
             return frame
         return self._lesson_frame(self.session, scene, width, height)
 
@@ -395,7 +399,7 @@ class TutorialApp(MasterlessApp):
                 view, session.copies, looped_animation_data(self.animations.film, position_us)
             )
         frame, self._pages = paint_lesson(
-            scene, (width, height), session.state, picture, self._page, session.activity_text
+            scene, (width, height), session.state, picture, self._page, session.wait_description
         )
         self._page = min(self._page, self._pages - 1)
         if scene.typing is not None:
@@ -405,14 +409,14 @@ class TutorialApp(MasterlessApp):
             tabs: tuple[FooterKey, ...] = (("2-0", "other tabs", None),)
             if session.state.has_open_question:
                 tabs = ()
-            keys = _CHALLENGE_KEYS if session.state.has_open_challenge else _LESSON_KEYS
+            keys = _CHALLENGE_KEYS if session.state.has_unsolved_challenge else _LESSON_KEYS
             paint_lesson_footer(
                 frame, scene, (*past, *keys, *tabs, *(_MORE_KEYS if keys is _LESSON_KEYS else ()))
             )
         return frame
 
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
-        has_cluster = is_drawable(scene.view)
+        has_cluster = has_state_to_draw(scene.view)
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
         prompt = f"{'Continue' if self._can_resume_lesson() else 'Start'} {self.menu.lesson.label.lower()}"
         return self.menu.paint(frame, scene, prompt, "explore on your own")

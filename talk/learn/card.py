@@ -60,24 +60,28 @@ def wrap_paragraph(paragraph: Paragraph, width: int) -> list[CardLine]:
     return [CardLine(line, paragraph.selected, paragraph.answer) for line in lines]
 
 
-def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[CardLine]]:
+def paginate(sections: Sequence[Section], width: int, rows_per_page: int) -> list[list[CardLine]]:
     """Split the sections of text into pages.
 
     If a page has enough room, its sections are separated by blank lines.
     """
-    rows = max(1, rows)
+    rows_per_page = max(1, rows_per_page)
     pages: list[list[list[CardLine]]] = [[]]
     for section in sections:
         paragraphs = [wrap_paragraph(paragraph, width) for paragraph in section]
         lines = list(chain(*paragraphs))
         is_list = bool(section and section[0].marker[0])
-        parts = paragraphs if is_list or len(lines) > rows else [lines]
+        parts = paragraphs if is_list or len(lines) > rows_per_page else [lines]
         pages[-1].append([])
-        for piece in (part[at : at + rows] for part in parts for at in range(0, len(part), rows)):
-            if sum(map(len, pages[-1])) + len(piece) > rows:
+        for piece in (
+            part[at : at + rows_per_page]
+            for part in parts
+            for at in range(0, len(part), rows_per_page)
+        ):
+            if sum(map(len, pages[-1])) + len(piece) > rows_per_page:
                 pages.append([[]])
             pages[-1][-1] += piece
-    return [_join_with_spacing([part for part in page if part], rows) for page in pages]
+    return [_join_with_spacing([part for part in page if part], rows_per_page) for page in pages]
 
 
 def _join_with_spacing(sections: list[list[CardLine]], max_rows: int) -> list[CardLine]:
@@ -118,7 +122,7 @@ def paint_card(
     sections = card_sections(state)
     area, prompt = inner.split_bottom(prompt_rows)
     pages = paginate(sections, area.width, area.height - roomy)
-    if state.has_open_challenge and state.latest_operation is not None:
+    if state.has_unsolved_challenge and state.latest_operation is not None:
         latest = outcome_paragraphs(StepOutcome(operations=(state.latest_operation,)))
         extended = paginate([*sections, latest], area.width, area.height - roomy)
         pages = extended if len(extended) == len(pages) else pages  # It never gets its own page.

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, StyledRun, line_text
-from talk.learn.controls import control_for_action
+from talk.learn.controls import user_input_for_action
 from talk.learn.lesson import LessonStep, manual_page_name
 from talk.learn.state import LessonState, StepOutcome
 from talk.pictures.code import highlight_syntax
@@ -118,7 +118,7 @@ def next_key_prompt(
 
 
 def _action_prompt(step: LessonStep, typed_text: str, selected: NodeId | None) -> KeyAndInstruction:
-    control = control_for_action(step.action)
+    control = user_input_for_action(step.action)
     if control.command and typed_text.strip() == control.command:
         return "enter", f"Run the command :{control.command}"
     if not control.command and control.node and selected not in (None, control.node):

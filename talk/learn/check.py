@@ -48,7 +48,7 @@ def has_passed(state: LessonState) -> bool:
     return state.is_complete and all(outcome.is_as_expected for outcome in state.outcomes.values())
 
 
-def report_lines(state: LessonState) -> list[str]:
+def format_step_results(state: LessonState) -> list[str]:
     """Describe the result of each step that acted on the cluster."""
     lesson = state.lesson
     lines = [f"Lesson {lesson.number}: {lesson.title}"]

@@ -189,14 +189,14 @@ def _create_backend(lesson: Lesson, *, real_processes: bool) -> LessonBackend:
 
 async def check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> ExitStatus:
     """Run the lessons and print their reports. Return the exit status."""
-    from talk.learn.check import has_passed, report_lines, run_lesson
+    from talk.learn.check import format_step_results, has_passed, run_lesson
 
     passed = 0
     for lesson in lessons:
         backend = _create_backend(lesson, real_processes=real_processes)
         state = await run_lesson(lesson, backend)
         passed += has_passed(state)
-        print_streaming_line("\n".join((*report_lines(state), "")))
+        print_streaming_line("\n".join((*format_step_results(state), "")))
     say(f"{passed} of {len(lessons)} passed on {'real' if real_processes else 'simulated'} nodes.")
     return EXIT_OK if passed == len(lessons) else EXIT_FAILURE
 
@@ -222,17 +222,17 @@ def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: 
 
 async def record_lessons_as_html(lessons: Iterable[Lesson], *, real_processes: bool) -> str:
     """Record the lessons, and return the web page. Raise `CommandError` if a lesson fails."""
-    from talk.learn.check import has_passed, report_lines
-    from talk.learn.export import render_page
-    from talk.learn.recorder import FrameRowStore, RecordedLesson, record_lesson
+    from talk.learn.check import format_step_results, has_passed
+    from talk.learn.export import render_lessons_html
+    from talk.learn.recorder import RecordedLesson, SvgRowStore, record_lesson
 
-    library, recorded = FrameRowStore(), list[RecordedLesson]()
+    library, recorded = SvgRowStore(), list[RecordedLesson]()
     for lesson in lessons:
         print_streaming_line(f"Recording lesson {lesson.number}: {lesson.title}")
         backend = _create_backend(lesson, real_processes=real_processes)
         recorded.append(await record_lesson(lesson, backend, library, SEED))
         if not has_passed(recorded[-1].state):
-            print_streaming_line("\n".join(report_lines(recorded[-1].state)))
+            print_streaming_line("\n".join(format_step_results(recorded[-1].state)))
             message = f"lesson {lesson.number} failed its check, so nothing was written."
             raise CommandError(message, EXIT_FAILURE)
-    return render_page(recorded, library, real_processes=real_processes)
+    return render_lessons_html(recorded, library, real_processes=real_processes)

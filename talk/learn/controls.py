@@ -25,7 +25,7 @@ class KeyOrCommand(NamedTuple):
     """The node to select, which is the target of a fault or the coordinator of a request."""
 
 
-def control_for_action(action: Act | None) -> KeyOrCommand:
+def user_input_for_action(action: Act | None) -> KeyOrCommand:
     """Return the key press or command with which the user performs an action.
 
     If the dashboard has no control for the action, the user presses Enter.
@@ -52,7 +52,7 @@ def control_for_action(action: Act | None) -> KeyOrCommand:
             return KeyOrCommand("enter")
 
 
-def is_same_fault(
+def matches_fault(
     action: Act, fault: FaultCommand, targets: Collection[str], members: Collection[str]
 ) -> bool:
     """Return whether the fault that the user requested matches `action`, the first action of a cue."""
@@ -67,7 +67,7 @@ def is_same_fault(
     return (resumes or ORDERS.get(action.verb) == fault) and set(targets) == expected
 
 
-def is_same_step(action: Act, command: StepCommand) -> bool:
+def matches_step_command(action: Act, command: StepCommand) -> bool:
     """Return whether the user's step command matches `action`, the first action of a cue."""
     if action.verb != command.verb:
         return False
@@ -76,7 +76,7 @@ def is_same_step(action: Act, command: StepCommand) -> bool:
     return all(a in (ANY, b) for a, b in zip(fields(expected), fields(command), strict=True))
 
 
-def is_same_operation(action: Act, operation: KeyOperation) -> bool:
+def matches_operation(action: Act, operation: KeyOperation) -> bool:
     """Return whether the user's read or write matches `action`, the first action of a cue."""
     if operation.kind == "put":
         return action.verb == "write" and action.args[:2] == (operation.key, operation.value)

@@ -22,7 +22,7 @@ from talk.deck.model import Block, Slide, StyledRun
 from talk.handout.text import slide_text_html
 from talk.learn.card_text import outcome_paragraphs
 from talk.learn.lesson import Lesson, LessonStep, manual_page_name
-from talk.learn.recorder import FRAME_US, SIZES, FrameRowStore, RecordedLesson
+from talk.learn.recorder import FRAME_US, SIZES, RecordedLesson, SvgRowStore
 from talk.learn.state import StepOutcome
 from tui.cli.manual_pages import page_files
 from tui.draw.svg import CELL_H, CELL_W, FONT
@@ -35,8 +35,8 @@ _MANUAL_LINK: Final = re.compile(r'<a href="(?!https?:)[^"]*">(.*?)</a>', re.DOT
 _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'"
 
 
-def render_page(
-    recorded: Sequence[RecordedLesson], row_store: FrameRowStore, *, real_processes: bool
+def render_lessons_html(
+    recorded: Sequence[RecordedLesson], row_store: SvgRowStore, *, real_processes: bool
 ) -> str:
     lessons = [each.state.lesson for each in recorded]
     film = {
@@ -46,7 +46,7 @@ def render_page(
         "sizes": SIZES,
         "rows": row_store.rows,
         "clips": {
-            f"{_step_id(each.state.lesson, index)}{'-action' * acted}": frames
+            f"{_step_html_id(each.state.lesson, index)}{'-action' * acted}": frames
             for each in recorded
             for (index, acted), frames in each.clips.items()
         },
@@ -73,17 +73,17 @@ def render_page(
     )
 
 
-def _step_id(lesson: Lesson, index: int) -> str:
+def _step_html_id(lesson: Lesson, index: int) -> str:
     return f"lesson-{lesson.number}-{index + 1}"
 
 
-def _page_id(page: str) -> str:
+def _manual_page_html_id(page: str) -> str:
     return f"manual-{page.replace('/', '-')}"
 
 
 def _menu_html(lessons: Iterable[Lesson], cluster_description: str) -> str:
     items = "".join(
-        f'<li><a href="#{_step_id(lesson, 0)}" data-lesson="{escape(lesson.name)}">'
+        f'<li><a href="#{_step_html_id(lesson, 0)}" data-lesson="{escape(lesson.name)}">'
         f"<small>{escape(lesson.part)}</small><b>{lesson.number}. {escape(lesson.title)}</b>"
         f"<span>{escape(lesson.terms)}</span></a></li>\n"
         for lesson in lessons
@@ -97,10 +97,10 @@ def _menu_html(lessons: Iterable[Lesson], cluster_description: str) -> str:
 
 
 def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
-    step, total, name = lesson.steps[index], len(lesson.steps), _step_id(lesson, index)
+    step, total, name = lesson.steps[index], len(lesson.steps), _step_html_id(lesson, index)
     is_last = index == total - 1
-    back = f"#{_step_id(lesson, index - 1)}" if index else "#lessons"
-    following = "#lessons" if is_last else f"#{_step_id(lesson, index + 1)}"
+    back = f"#{_step_html_id(lesson, index - 1)}" if index else "#lessons"
+    following = "#lessons" if is_last else f"#{_step_html_id(lesson, index + 1)}"
     label = "Finish this lesson" if is_last else f"Next: {lesson.steps[index + 1].title}"
     finishes = f' data-finishes="{escape(lesson.name)}"' if is_last else ""
     figure = (
@@ -124,7 +124,7 @@ def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
 def _question_html(step: LessonStep, input_name: str) -> str:
     answers = "".join(
         f'<label><input type="radio" name="{input_name}" value="{number}">'
-        f"<kbd>{number + 1}</kbd><span>{_runs_html(choice.text)}</span></label>\n"
+        f"<kbd>{number + 1}</kbd><span>{_styled_text_html(choice.text)}</span></label>\n"
         for number, choice in enumerate(step.choices)
     )
     question = f'<fieldset aria-label="Your answer">\n{answers}</fieldset>\n' if answers else ""
@@ -140,13 +140,13 @@ def _question_html(step: LessonStep, input_name: str) -> str:
 def _result_html(step: LessonStep, outcome: StepOutcome) -> str:
     if not step.has_result:
         return ""
-    correct = "".join(_runs_html(choice.text) for choice in step.choices if choice.correct)
+    correct = "".join(_styled_text_html(choice.text) for choice in step.choices if choice.correct)
     verdicts = "".join(
         f'<p class="verdict" data-answer="{number}">'
         + (
-            f'<b class="good">Right.</b> {_runs_html(choice.feedback)}'
+            f'<b class="good">Right.</b> {_styled_text_html(choice.feedback)}'
             if choice.correct
-            else f'<b class="warn">Not quite.</b> {_runs_html(choice.feedback)}<br>'
+            else f'<b class="warn">Not quite.</b> {_styled_text_html(choice.feedback)}<br>'
             f'<b class="good">The answer:</b> {correct}'
         )
         + "</p>\n"
@@ -163,7 +163,7 @@ def _result_html(step: LessonStep, outcome: StepOutcome) -> str:
     )
 
 
-def _runs_html(runs: tuple[StyledRun, ...]) -> str:
+def _styled_text_html(runs: tuple[StyledRun, ...]) -> str:
     return _blocks_html([Block("text", (runs,))]).strip().removeprefix("<p>").removesuffix("</p>")
 
 
@@ -178,7 +178,9 @@ def _blocks_html(blocks: Iterable[Block]) -> str:
         replace(
             block,
             links=tuple(
-                f"#{_page_id(manual_page_name(url))}" if manual_page_name(url) in pages else url
+                f"#{_manual_page_html_id(manual_page_name(url))}"
+                if manual_page_name(url) in pages
+                else url
                 for url in block.links
             ),
         )
@@ -197,7 +199,7 @@ def _manual_pages_html(lessons: Iterable[Lesson]) -> str:
         if page in pages:
             html = _MANUAL_LINK.sub(r"\1", markdown.render(pages[page].read_text("utf-8")))
             sections.append(
-                f'<section class="manual" id="{_page_id(page)}">'
+                f'<section class="manual" id="{_manual_page_html_id(page)}">'
                 f'<header><a href="#lessons">All lessons</a></header>\n{html}</section>\n'
             )
     return "".join(sections)

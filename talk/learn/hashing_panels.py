@@ -17,7 +17,7 @@ from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene, node_colour_index
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
@@ -30,7 +30,7 @@ PartitionOwners = Sequence[Sequence[NodeId]]
 def paint_key_hash_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[str, str]) -> None:
     """Draw the hash and the partition of the view's key, below those of the key `beside`."""
     inner = paint_panel(frame, box, "From key to partition")
-    if (ring := common_ring(scene.view.nodes, scene.now)) is None or inner.height < 3:
+    if (ring := most_common_ring(scene.view.nodes, scene.now)) is None or inner.height < 3:
         return
     frame.text(
         inner.x, inner.y, fit("key    hash        position  partition", inner.width), "muted"
@@ -45,7 +45,7 @@ def paint_hashing_panel(
     frame: Frame, scene: Scene, box: Box, panel_name: str, options: Mapping[str, str]
 ) -> None:
     """Draw one of the `WIDE_PANELS`."""
-    if (ring := common_ring(scene.view.nodes, scene.now)) is None:
+    if (ring := most_common_ring(scene.view.nodes, scene.now)) is None:
         return
     count = int(text) if (text := options.get("before", "")).isdecimal() else 0
     members = ring.members[: count or None]

@@ -10,10 +10,10 @@ from tui.scene import Scene
 from tui.status.details.key_detail import (
     compare_with_replicas,
     format_context,
-    key_hash_partition_owners,
+    key_hash_partition_and_owners,
     value_text,
 )
-from tui.status.state.coverage import common_ring, node_state
+from tui.status.state.coverage import most_common_ring, node_state
 from tui.status.state.masters import architecture_of, leaders
 from tui.view.key_inspection import KeyCopy
 
@@ -31,7 +31,9 @@ def paint_key_panel(
     a row has the key's version vector instead of the node's role.
     """
     view = scene.view
-    _, partition, replicas = key_hash_partition_owners(key, common_ring(view.nodes, scene.now))
+    _, partition, replicas = key_hash_partition_and_owners(
+        key, most_common_ring(view.nodes, scene.now)
+    )
     masterless, masters = architecture_of(view) == "masterless", leaders(view, scene.now)
     status = (f"partition {partition}",) if key and masterless and partition >= 0 else ()
     title = f"Who stores {key}?" if key else "Nodes"

@@ -58,7 +58,7 @@ _REPLICA_MEASURES: Final = ("copies", "stores")
 """The measures that need the replicas of a key, which is their last argument."""
 
 
-class Choice(Struct, frozen=True):
+class AnswerChoice(Struct, frozen=True):
     """One answer to a step's question."""
 
     text: tuple[StyledRun, ...]
@@ -70,7 +70,7 @@ class Choice(Struct, frozen=True):
 class LessonStep(Struct, frozen=True):
     title: str
     text: tuple[Block, ...]
-    choices: tuple[Choice, ...]
+    choices: tuple[AnswerChoice, ...]
     explanation: tuple[Block, ...]
     """The text that appears with the result."""
     cue: Cue | None
@@ -104,7 +104,7 @@ class LessonStep(Struct, frozen=True):
         return first.text if isinstance(first, Say) else ""
 
     @property
-    def result_diagram(self) -> Diagram | None:
+    def diagram_after_action(self) -> Diagram | None:
         """The diagram that is shown after the step's cue has started."""
         steps = reversed(self.cue.steps) if self.cue else ()
         return next((step.live for step in steps if isinstance(step, Show)), self.view)
@@ -112,7 +112,7 @@ class LessonStep(Struct, frozen=True):
     @property
     def tracked_key(self) -> str:
         """The stored key that the step's diagram tracks, or an empty string if there is none."""
-        views = (view for view in (self.result_diagram, self.view) if view is not None)
+        views = (view for view in (self.diagram_after_action, self.view) if view is not None)
         return next((view.options["key"] for view in views if "key" in view.options), "")
 
 
@@ -297,13 +297,13 @@ def _check_key_operations(slide: Slide, tracked_key: str) -> None:
 
 def _build_step(slide: Slide) -> LessonStep:
     text: list[Block] = []
-    choices: list[Choice] = []
+    choices: list[AnswerChoice] = []
     for block in (block for block in slide.blocks if not block.step):
         runs = join_lines(block.lines)
         checkbox = runs[0][0][:4] if block.kind == "item" and runs else ""
         if checkbox in _CHECKBOXES:
             label = ((runs[0][0][4:], runs[0][1]), *runs[1:])
-            choices.append(Choice(label, _CHECKBOXES[checkbox]))
+            choices.append(AnswerChoice(label, _CHECKBOXES[checkbox]))
         elif choices and block.depth:
             earlier = (*choices[-1].feedback, (" ", "")) if choices[-1].feedback else ()
             choices[-1] = replace(choices[-1], feedback=(*earlier, *runs))

@@ -18,7 +18,7 @@ from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
-from talk.learn.controls import is_same_fault, is_same_operation, is_same_step
+from talk.learn.controls import matches_fault, matches_operation, matches_step_command
 from talk.learn.session import LessonSession
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
@@ -39,7 +39,7 @@ class LessonUserActions:
     async def inject(self, order: FaultCommand, *nodes: NodeId) -> ActionSummary:
         session = self._require_ready_session()
         members = session.performance.view.nodes
-        if self._try_start_cue(session, lambda act: is_same_fault(act, order, nodes, members)):
+        if self._try_start_cue(session, lambda act: matches_fault(act, order, nodes, members)):
             return ""
         message = await session.backend.inject(order, *nodes)
         session.state.record_unplanned_change(f"You changed the cluster: {message.rstrip('.')}.")
@@ -52,7 +52,7 @@ class LessonUserActions:
 
     async def step_and_describe(self, command: StepCommand) -> ActionSummary:
         session = self._require_ready_session()
-        if self._try_start_cue(session, lambda act: is_same_step(act, command)):
+        if self._try_start_cue(session, lambda act: matches_step_command(act, command)):
             return ""
         message = await session.backend.step_and_describe(command)
         session.state.record_unplanned_change(message)
@@ -62,8 +62,8 @@ class LessonUserActions:
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:  # noqa: ARG002
         try:
             session = self._require_ready_session()
-            started = self._try_start_cue(session, lambda act: is_same_operation(act, operation))
-        except _RejectedError as error:
+            started = self._try_start_cue(session, lambda act: matches_operation(act, operation))
+        except _ActionRejectedError as error:
             return replace(operation, outcome="failed", detail=error.reason)
         state = session.state
         if started:
@@ -95,7 +95,7 @@ class LessonUserActions:
     def _require_ready_session(self) -> LessonSession:
         session = self._session()
         if session is None or session.state.phase != "ready":
-            raise _RejectedError(BUSY)
+            raise _ActionRejectedError(BUSY)
         return session
 
     def _try_start_cue(self, session: LessonSession, matches: Callable[[Act], bool]) -> bool:
@@ -108,16 +108,16 @@ class LessonUserActions:
         if act is None or state.detour or state.step.is_challenge or not matches(act):
             return False
         if state.next_action == "choose":
-            raise _RejectedError(CHOOSE_FIRST)
+            raise _ActionRejectedError(CHOOSE_FIRST)
         if state.next_action != "act" and not state.showing_result:
-            raise _RejectedError(ALREADY_DONE)
+            raise _ActionRejectedError(ALREADY_DONE)
         if state.next_action != "act":
             return False
         session.advance_lesson()
         return True
 
 
-class _RejectedError(LabError):
+class _ActionRejectedError(LabError):
     def __init__(self, reason: str) -> None:
         super().__init__(f"Nothing was done, because {reason}.")
         self.reason = reason

@@ -27,7 +27,7 @@ from tui.names import TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND
@@ -36,7 +36,7 @@ SIZES: Final = {"wide": (92, 30), "phone": (46, 26)}
 """The columns and rows of a picture, for each layout of the page."""
 
 ClipFrame = dict[str, list[int]]
-"""One frame in each size, as indexes into `FrameRowStore.rows`."""
+"""One frame in each size, as indexes into `SvgRowStore.rows`."""
 
 
 def _erase_tab_shortcuts(frame: Frame) -> None:
@@ -49,7 +49,7 @@ def _erase_tab_shortcuts(frame: Frame) -> None:
             frame.text(hit.x, hit.y, "──", style_by_id(frame.inks[hit.y][hit.x - 1]).fg)
 
 
-class FrameRowStore:
+class SvgRowStore:
     """A store for the rows of all recorded frames. Each distinct row is stored once, as SVG."""
 
     def __init__(self) -> None:
@@ -91,7 +91,7 @@ class RecordedLesson(NamedTuple):
 
 
 async def record_lesson(
-    lesson: Lesson, backend: LessonBackend, row_store: FrameRowStore, seed: int
+    lesson: Lesson, backend: LessonBackend, row_store: SvgRowStore, seed: int
 ) -> RecordedLesson:
     player = AnimationPlayer(seed)
     player.start_simulations(lesson.deck)
@@ -130,7 +130,7 @@ async def record_lesson(
                 exported=True,
                 followed_key=key,
                 story_selection=selection,
-                stepping=None if steps is None else StepView(steps),
+                stepping=None if steps is None else StepModeView(steps),
             )
             clip += frames_of(view, scene, session)
 

@@ -80,7 +80,7 @@ def looped_animation_data(traces: tuple[BroadcastTrace, ...], position_us: int) 
 
 def displayed_diagram(state: LessonState) -> Diagram | None:
     has_started = state.showing_result or state.phase == "running"
-    return state.step.result_diagram if has_started else state.step.view
+    return state.step.diagram_after_action if has_started else state.step.view
 
 
 def paint_lesson(
@@ -223,7 +223,7 @@ def paint_lesson_footer(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -
         x = frame.text(x, y, f" {label}", "muted", bg=BAR) + 2
 
 
-def paint_return_hint(frame: Frame) -> None:
+def paint_back_to_lesson_shortcut(frame: Frame) -> None:
     """Show the shortcut for returning to the lesson in the footer of another tab.
 
     It replaces the last keyboard shortcuts in that footer.

@@ -98,7 +98,7 @@ class LessonSession:
         return tuple(self.backend.operations[self._first_operation :])
 
     @property
-    def activity_text(self) -> str:
+    def wait_description(self) -> str:
         """A description of what the lesson is waiting for."""
         director = self.performance.director
         if self.is_starting or (self.state.phase == "preparing" and not self.state.outcomes):
@@ -145,7 +145,7 @@ class LessonSession:
         self._mark_stale_reads()
         if performance.slide_claims is not None:
             keys = KeyActivity(self.operations, self.copies, self.backend.stepping)
-            performance.slide_claims.set_key_state(keys)
+            performance.slide_claims.set_key_activity(keys)
         performance.tick()
         if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
             self.copies = {}
@@ -157,7 +157,7 @@ class LessonSession:
             self._continue_cluster_rebuild()
         elif state.phase == "running" and (outcome := self._current_step_outcome()) is not None:
             state.end_action(outcome)
-        elif state.has_open_challenge:
+        elif state.has_unsolved_challenge:
             self._check_challenge_goals()
 
     def _check_challenge_goals(self) -> None:
@@ -226,7 +226,7 @@ class LessonSession:
             return None
         now = self.backend.now
         if self.backend.stepping is not None:
-            return self._outcome_in_step_mode(run.message if run.state == "failed" else "")
+            return self._outcome_while_single_stepping(run.message if run.state == "failed" else "")
         waiting = now < run.ended + UNKNOWN_US * self.backend.stretch
         for result in results:
             if result.state in ("pending", "unknown") and (waiting or now <= result.deadline):
@@ -236,7 +236,7 @@ class LessonSession:
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
         return StepOutcome(results, self.operations, error)
 
-    def _outcome_in_step_mode(self, error: str) -> StepOutcome | None:
+    def _outcome_while_single_stepping(self, error: str) -> StepOutcome | None:
         """Decide the claims of a step that ends in step mode, once its replicas have been polled."""
         performance = self.performance
         self._still_ticks += 1

@@ -100,13 +100,13 @@ class LessonState:
             self.choices[self.shown] = (before + direction) % len(self.step.choices)
 
     @property
-    def has_open_challenge(self) -> bool:
+    def has_unsolved_challenge(self) -> bool:
         return self.is_awaiting_user and self.step.is_challenge and not self.detour
 
     @property
     def has_failed_challenge(self) -> bool:
         """Whether the open challenge can no longer be solved on this cluster."""
-        return self.has_open_challenge and any(goal.state == "broken" for goal in self.goals)
+        return self.has_unsolved_challenge and any(goal.state == "broken" for goal in self.goals)
 
     @property
     def has_open_question(self) -> bool:
@@ -149,7 +149,7 @@ class LessonState:
 
         The change is ignored if the lesson has no actions left, or during a challenge.
         """
-        if self.has_actions_left and not self.has_open_challenge:
+        if self.has_actions_left and not self.has_unsolved_challenge:
             self.detour = description
 
     def begin_cluster_rebuild(self) -> None:

@@ -28,7 +28,7 @@ class AnimationError(Exception):
     """The simulation for an animation failed."""
 
 
-async def simulate_overlay(seed: int) -> BroadcastTraces:
+async def simulate_overlay_broadcasts(seed: int) -> BroadcastTraces:
     """Simulate the overlay broadcasts in a worker process. Raise `AnimationError` on failure."""
     from cluster.experiments.overlay.traces import BroadcastTrace
 
@@ -47,10 +47,10 @@ async def simulate_pipelines(seed: int) -> QueueHistories:
 
 
 async def _run_in_worker(
-    function: str, result_type: type[Played], seed: int, description: str
+    function_name: str, result_type: type[Played], seed: int, description: str
 ) -> Played:
     worker = start_worker(
-        f"cluster.experiments.{function}", result_type, quiet=True, cpu_seconds=WORK_S
+        f"cluster.experiments.{function_name}", result_type, quiet=True, cpu_seconds=WORK_S
     )
     try:
         return await worker.request_async(seed)
@@ -94,7 +94,7 @@ class AnimationPlayer:
     async def _simulate_animations(self, kinds: set[str]) -> None:
         try:
             if KIND in kinds:
-                self.film = await simulate_overlay(self.seed)
+                self.film = await simulate_overlay_broadcasts(self.seed)
         except AnimationError as error:
             self.error_message = str(error)
         try:

@@ -18,7 +18,7 @@ OUTAGE_MIN_US: Final = SECOND // 2
 NO_WORKLOAD: Final = "no player has answered yet"
 
 
-class _Statistic(NamedTuple):
+class _WorkloadTotal(NamedTuple):
     value: str
     unit: str
     captions: tuple[str, ...]
@@ -38,25 +38,25 @@ def current_outage_us(scene: Scene) -> int:
     return 0 if refused_at is None else scene.now - refused_at
 
 
-def _workload_totals(scene: Scene) -> list[_Statistic]:
+def _workload_totals(scene: Scene) -> list[_WorkloadTotal]:
     """Return the workload's totals since the cluster started."""
     load = scene.view.load
     if load is None:
         return []
     refused = load.failed + load.maybe
     figures = [
-        _Statistic(f"{load.acknowledged:,}", "", ("acknowledged",), "good"),
-        _Statistic(f"{refused:,}", "", ("refused or timed out", "failed"), "warn" if refused else "faint"),
+        _WorkloadTotal(f"{load.acknowledged:,}", "", ("acknowledged",), "good"),
+        _WorkloadTotal(f"{refused:,}", "", ("refused or timed out", "failed"), "warn" if refused else "faint"),
     ]  # fmt: skip
     if load.unreadable >= 0:
         role = "bad" if load.unreadable else "good"
-        figures.append(_Statistic(f"{load.unreadable:,}", "", ("lost",), role))
+        figures.append(_WorkloadTotal(f"{load.unreadable:,}", "", ("lost",), role))
     if (outage_us := current_outage_us(scene)) >= OUTAGE_MIN_US:
         captions = ("without an answer", "outage")
-        return [*figures, _Statistic(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
+        return [*figures, _WorkloadTotal(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
     if load.outage_us >= OUTAGE_MIN_US:
         figures.append(
-            _Statistic(f"{load.outage_us / SECOND:.1f}", "s", ("longest outage",), "warn")
+            _WorkloadTotal(f"{load.outage_us / SECOND:.1f}", "s", ("longest outage",), "warn")
         )
     return figures
 
@@ -89,27 +89,27 @@ def paint_workload_totals(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _render_large_digits(
-    scene: Scene, figures: list[_Statistic], width: int, height: int
+    scene: Scene, totals: list[_WorkloadTotal], width: int, height: int
 ) -> list[list[str]]:
     """Render all figures in large digits, using the largest size at which they all fit.
 
     Return an empty list if they don't fit.
     """
     for rows_max in (height, min(height, 3)) if scene.glyphs != "ascii" else ():
-        digits = [render_large_text(figure.value, width, rows_max) or [] for figure in figures]
+        digits = [render_large_text(figure.value, width, rows_max) or [] for figure in totals]
         if all(digits) and len(set(map(len, digits))) == 1:
             return digits
     return []
 
 
-def _one_line_summary(figures: list[_Statistic], width: int) -> list[StyledText]:
-    def format_statistic(figure: _Statistic, caption: str) -> StyledText:
+def _one_line_summary(totals: list[_WorkloadTotal], width: int) -> list[StyledText]:
+    def format_statistic(figure: _WorkloadTotal, caption: str) -> StyledText:
         return [(" ".join(filter(None, (figure.value, figure.unit, caption))), figure.role)]
 
-    entries = [format_statistic(figure, figure.captions[0]) for figure in figures]
+    entries = [format_statistic(figure, figure.captions[0]) for figure in totals]
     if sum(len(parts[0][0]) + 3 for parts in entries) - 3 <= width:
         return entries
-    return [format_statistic(figure, figure.captions[-1]) for figure in figures]
+    return [format_statistic(figure, figure.captions[-1]) for figure in totals]
 
 
 def paint_kill_counts(scene: Scene, width: int, height: int) -> Frame:

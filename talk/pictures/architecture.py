@@ -21,7 +21,7 @@ from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, Segment
+from tui.draw.ring_band import Arc, RingSegment
 from tui.glyphs import SETS
 from tui.scene import Scene
 
@@ -74,29 +74,29 @@ class _GridPainter:
         return box
 
     def draw_arrows(
-        self, source: Box, targets: Sequence[Box], label: str, role: str = "accent"
+        self, source: Box, targets: Sequence[Box], label: str, style: str = "accent"
     ) -> None:
         """Draw an arrow that leaves `source` on the right and branches to every target."""
         start, end, y = source.right + 1, targets[0].x - 2, _middle_y(source)
         rows = [_middle_y(target) for target in targets]
         fork, top, bottom = end - 3, min(y, *rows), max(y, *rows)
-        self.frame.text(start, y, "─" * (fork - start), role)
+        self.frame.text(start, y, "─" * (fork - start), style)
         for row in range(top, bottom + 1):
             ends = (row > top, row < bottom, row == y, row in rows)
-            self.frame.text(fork, row, _junction_char(*ends), role)
-        head = SETS[self.scene.glyphs].dead if role == "bad" else "▶"
+            self.frame.text(fork, row, _junction_char(*ends), style)
+        head = SETS[self.scene.glyphs].dead if style == "bad" else "▶"
         for row in rows:
-            self.frame.text(fork + 1, row, f"──{head}", role, bold=True)
+            self.frame.text(fork + 1, row, f"──{head}", style, bold=True)
         if len(label) <= fork - start:
-            paint_centred(self.frame, Box(start, y, fork - start, 1), y - 1, label, role)
+            paint_centred(self.frame, Box(start, y, fork - start, 1), y - 1, label, style)
 
-    def draw_vertical_link(self, upper: Box, lower: Box, label: str, role: str) -> None:
+    def draw_vertical_link(self, upper: Box, lower: Box, label: str, style: str) -> None:
         """Draw a dashed vertical line between two tiles."""
         x = upper.x + upper.width // 2
         for y in range(upper.bottom, lower.y):
-            self.frame.text(x, y, "┆", role)
+            self.frame.text(x, y, "┆", style)
         if lower.y > upper.bottom:
-            self.frame.text(x + 2, (upper.bottom + lower.y - 1) // 2, label, role)
+            self.frame.text(x + 2, (upper.bottom + lower.y - 1) // 2, label, style)
 
 
 def _middle_y(box: Box) -> int:
@@ -215,18 +215,20 @@ def _paint_majority(grid: _GridPainter) -> DiagramCaption:
     return "Only the side with a majority (a quorum) acknowledges writes."
 
 
-def _paint_glossary_and_get_free_area(grid: _GridPainter, notes: Sequence[tuple[str, str]]) -> Box:
+def _paint_glossary_and_get_free_area(
+    grid: _GridPainter, definitions: Sequence[tuple[str, str]]
+) -> Box:
     """Draw terms and their explanations on the right side of the grid.
 
     Return the area to their left, which is reserved for a circular diagram.
     """
     box = grid.box
-    notes_width = max(len(text) for note in notes for text in note)
+    notes_width = max(len(text) for note in definitions for text in note)
     width = min(box.width - notes_width - 3, 2 * box.height + 8)
     left = box.x + max(0, (box.width - width - notes_width - 3) // 2)
-    pitch = max(1, min(4, (box.height + 1) // len(notes)))
-    y = box.y + (box.height - pitch * (len(notes) - 1) - 1) // 2
-    for term, explanation in notes:
+    pitch = max(1, min(4, (box.height + 1) // len(definitions)))
+    y = box.y + (box.height - pitch * (len(definitions) - 1) - 1) // 2
+    for term, explanation in definitions:
         grid.frame.text(left + width + 3, y, term, "accent", bold=True)
         if pitch > 1:
             grid.frame.text(left + width + 3, y + 1, explanation)
@@ -254,7 +256,7 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     drawing = ClusterDiagram(
         sides=(nodes,),
         arcs=(Arc("band"),) * len(owners),
-        segments=tuple(Segment(p / len(owners), each[0]) for p, each in enumerate(owners)),
+        segments=tuple(RingSegment(p / len(owners), each[0]) for p, each in enumerate(owners)),
         arrows=tuple(Arrow("n1", name, "", "accent", name == grid.down) for name in ("n3", "n4")),
         glyphs=scene.glyphs,
         colour=scene.colour,
@@ -263,7 +265,7 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     return "No master: any node can take any request."
 
 
-def _paint_partial_views(grid: _GridPainter) -> DiagramCaption:
+def _paint_partial_membership(grid: _GridPainter) -> DiagramCaption:
     notes = (
         ("Active view", "a few open connections"),
         ("Passive view", "spare peers, to replace a link"),
@@ -301,7 +303,7 @@ _PAINTERS: Final[dict[str, Callable[[_GridPainter], DiagramCaption]]] = {
     "quorum": _paint_quorum,
     "majority": _paint_majority,
     "ring": _paint_ring,
-    "partial-views": _paint_partial_views,
+    "partial-views": _paint_partial_membership,
 }
 """The painter of each stop. A painter returns the sentence that explains its diagram."""
 

@@ -20,7 +20,7 @@ from tui.screens.panels.cluster_picture import (
     paint_cluster_diagram,
     summarise_cluster,
 )
-from tui.screens.panels.followed import replayed_trace_and_step, shown_arrows
+from tui.screens.panels.followed import playing_trace_and_rows_played, visible_message_arrows
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
 from tui.screens.panels.ring_state import highlighted_key_location
 from tui.screens.panels.stages import displayed_incident, incident_stages
@@ -51,7 +51,8 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     if architecture_of(scene.view) == "masterless" and summary.move is None:
         location = highlighted_key_location(scene)
         arrows = tuple(
-            Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene)
+            Arrow(a.source, a.target, a.label, a.role, a.lost)
+            for a in visible_message_arrows(scene)
         )
     if location is not None and location.key:
         location = location._replace(key=KEY_LABEL)
@@ -90,7 +91,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     """
     frame = Frame(width, height)
     box = Box(0, 0, width, height)
-    story, played = replayed_trace_and_step(scene)
+    story, played = playing_trace_and_rows_played(scene)
     if story is None or story.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
         return frame

@@ -30,11 +30,11 @@ def restrict_to_glyph_set(frame: Frame, glyphs: GlyphSet) -> Frame:
 
 
 def paint_centred(
-    frame: Frame, box: Box, y: int, text: str, role: str = "", *, bg: str = "", bold: bool = False
+    frame: Frame, box: Box, y: int, text: str, style: str = "", *, bg: str = "", bold: bool = False
 ) -> None:
     """Draw text in row `y`, centred between the sides of `box` and truncated to its width."""
     text = fit(text, box.width)
-    frame.text(box.x + (box.width - text_width(text)) // 2, y, text, role, bg=bg, bold=bold)
+    frame.text(box.x + (box.width - text_width(text)) // 2, y, text, style, bg=bg, bold=bold)
 
 
 def paint_legend(frame: Frame, y: int, entries: Sequence[StyledText]) -> None:
@@ -65,25 +65,25 @@ def paint_tile(
     _paint_lines(frame, inner, lines, "title" if fill in _DARK_FILLS else "badge", fill)
 
 
-def paint_outline(frame: Frame, box: Box, lines: Sequence[str], role: str) -> None:
+def paint_outline(frame: Frame, box: Box, lines: Sequence[str], style: str) -> None:
     """Draw an unfilled box with centred lines of text. If `box` is less than three rows high, draw
     only the text.
     """
     if box.height >= 3:
-        frame.text(box.x, box.y, f"╭{'─' * (box.width - 2)}╮", role, bold=True)
-        frame.text(box.x, box.bottom - 1, f"╰{'─' * (box.width - 2)}╯", role, bold=True)
+        frame.text(box.x, box.y, f"╭{'─' * (box.width - 2)}╮", style, bold=True)
+        frame.text(box.x, box.bottom - 1, f"╰{'─' * (box.width - 2)}╯", style, bold=True)
         for y in range(box.y + 1, box.bottom - 1):
-            frame.text(box.x, y, "│", role, bold=True)
-            frame.text(box.right - 1, y, "│", role, bold=True)
+            frame.text(box.x, y, "│", style, bold=True)
+            frame.text(box.right - 1, y, "│", style, bold=True)
         box = box.inset(1, 1)
-    _paint_lines(frame, box, lines, role, "")
+    _paint_lines(frame, box, lines, style, "")
 
 
-def _paint_lines(frame: Frame, box: Box, lines: Sequence[str], role: str, fill: str) -> None:
+def _paint_lines(frame: Frame, box: Box, lines: Sequence[str], style: str, background: str) -> None:
     lines = [line for line in lines if line]
     joined = " ".join(lines)
     if text_width(joined) <= box.width:
         lines = [joined]
     lines = lines[: box.height]
     for y, line in enumerate(lines, box.y + (box.height - len(lines) + 1) // 2):
-        paint_centred(frame, box, y, line, role, bg=fill, bold=True)
+        paint_centred(frame, box, y, line, style, bg=background, bold=True)

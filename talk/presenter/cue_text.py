@@ -20,8 +20,8 @@ from talk.deck.model import (
     Wait,
 )
 from talk.presenter.follower import StepTiming, TalkTimingTracker
-from talk.presenter.model import LineState, StepLine
-from talk.stage.director import CueRun, Director
+from talk.presenter.model import CueStepLine, LineState
+from talk.stage.director import CueProgress, DeckRunner
 from tui.view.format import duration, number
 
 _StateAndDetail = tuple[LineState, str]
@@ -53,10 +53,10 @@ def describe_diagram(diagram: Diagram) -> str:
 
 
 def cue_status_lines(
-    director: Director, tracker: TalkTimingTracker, now: int, slowdown: float
-) -> list[StepLine]:
+    director: DeckRunner, tracker: TalkTimingTracker, now: int, slowdown: float
+) -> list[CueStepLine]:
     """Return a status line for each step of the current slide's cues. `now` is the cluster's clock."""
-    result: list[StepLine] = []
+    result: list[CueStepLine] = []
     ahead = False
     for place, run in enumerate(director.runs):
         timing = tracker.steps[place] if place < len(tracker.steps) else {}
@@ -68,17 +68,17 @@ def cue_status_lines(
                     state, detail = _finished_step_status(step, step_timing.took_us, slowdown)
                 else:
                     state, detail = _current_step_status(run, step, now, slowdown)
-                result.append(StepLine(state, text, detail, step_timing.began_s))
+                result.append(CueStepLine(state, text, detail, step_timing.began_s))
             elif run.has_ended:
-                result.append(StepLine("skipped", text, "not run"))
+                result.append(CueStepLine("skipped", text, "not run"))
             else:
                 detail = _describe_upcoming_step(run, index, is_revisit=director.is_revisit)
-                result.append(StepLine("then" if ahead else "next", text, detail))
+                result.append(CueStepLine("then" if ahead else "next", text, detail))
                 ahead = True
     return result[:CUES_MAX]
 
 
-def _describe_upcoming_step(run: CueRun, step_index: int, *, is_revisit: bool) -> str:
+def _describe_upcoming_step(run: CueProgress, step_index: int, *, is_revisit: bool) -> str:
     step = run.cue.steps[step_index]
     if run.state == "pending" and step_index == 0:
         return describe_trigger(run.cue, is_revisit=is_revisit)
@@ -98,7 +98,9 @@ def describe_trigger(cue: Cue, *, is_revisit: bool) -> str:
     return "on entering the slide"
 
 
-def _current_step_status(run: CueRun, step: Step, now: int, slowdown: float) -> _StateAndDetail:
+def _current_step_status(
+    run: CueProgress, step: Step, now: int, slowdown: float
+) -> _StateAndDetail:
     """Return what the presenter view shows for the step that a cue has reached."""
     match run.state:
         case "failed":
@@ -148,8 +150,8 @@ def _describe_next_action(steps: Sequence[Step]) -> str:
     return describe_step(next((step for step in until_hold if isinstance(step, Act)), steps[0]))
 
 
-def describe_space_key(director: Director) -> str:
-    """Describe what the space bar does now. This mirrors the logic of `Director.step_forward`."""
+def describe_space_bar_action(director: DeckRunner) -> str:
+    """Describe what the space bar does now. This mirrors the logic of `DeckRunner.step_forward`."""
     if director.preparing:
         return "no effect until the cluster is ready"
     runs = director.runs
@@ -199,7 +201,7 @@ def slide_text_lines(
     return result
 
 
-def describe_slide_setup(slide: Slide, spec: ClusterSpec | None) -> str:
+def describe_cluster_setup(slide: Slide, spec: ClusterSpec | None) -> str:
     """Describe what happens to the cluster when a slide is entered."""
     parts: list[str] = []
     if slide.need is not None and spec is not None:

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 from talk.deck.model import is_in_main_sequence
-from talk.stage.director import CueRun, Director
+from talk.stage.director import CueProgress, DeckRunner
 
 STARTUP_SAMPLES_MAX: Final = 20
 """Number of recent cluster startup times to keep. Their median estimates the next startup."""
@@ -48,7 +48,7 @@ class TalkTimingTracker:
         self._observed_s: float | None = None
         self._preparing_since_s: float | None = None
         self._current_visit: tuple[int, int] = (-1, -1)
-        self._runs: list[CueRun] = []
+        self._runs: list[CueProgress] = []
 
     @property
     def running(self) -> bool:
@@ -58,7 +58,7 @@ class TalkTimingTracker:
         """Return the seconds since the timer started, or 0 if it hasn't started."""
         return now_s - self._started_s if self._started_s is not None else 0.0
 
-    def update_timings(self, director: Director, now_us: int, now_s: float) -> None:
+    def update_timings(self, director: DeckRunner, now_us: int, now_s: float) -> None:
         """Update the timings after a tick. `now_us` is the cluster's clock, and `now_s` is
         wall-clock time.
         """
@@ -76,7 +76,7 @@ class TalkTimingTracker:
         ):
             self.spent[place] += now_s - self._observed_s
         self._observed_s = now_s
-        self._time_cluster_startup(now_s, preparing=director.preparing)
+        self._record_startup_duration(now_s, preparing=director.preparing)
         if self._current_visit != (place, director.visit):
             # After a backend switch, the slide continues and keeps its step timings.
             begun = self._current_visit[0] == place and any(
@@ -88,26 +88,37 @@ class TalkTimingTracker:
         for index, run in enumerate(director.runs):
             before = self._runs[index] if index < len(self._runs) else None
             if run is not before:
-                self._time_cue_steps(index, before, run, now_us, now_s)
+                self._record_step_durations(index, before, run, now_us, now_s)
         self._runs = list(director.runs)
 
-    def _time_cluster_startup(self, now_s: float, *, preparing: bool) -> None:
+    def _record_startup_duration(self, now_s: float, *, preparing: bool) -> None:
         if preparing and self._preparing_since_s is None:
             self._preparing_since_s = now_s
         elif not preparing and self._preparing_since_s is not None:
             self.readies = [*self.readies, now_s - self._preparing_since_s][-STARTUP_SAMPLES_MAX:]
             self._preparing_since_s = None
 
-    def _time_cue_steps(
-        self, cue_index: int, before: CueRun | None, run: CueRun, now_us: int, now_s: float
+    def _record_step_durations(
+        self,
+        cue_index: int,
+        previous_run: CueProgress | None,
+        run: CueProgress,
+        now_us: int,
+        now_s: float,
     ) -> None:
         steps = self.steps[cue_index]
         if run.state == "pending":
             steps.clear()
             return
         step_started_s = self.elapsed_s(now_s) - max(0, now_us - run.step_began) / 1e6
-        first = before.at if before is not None and before.state != "pending" else 0
-        since = before.step_began if before is not None and before.state != "pending" else run.began
+        first = (
+            previous_run.at if previous_run is not None and previous_run.state != "pending" else 0
+        )
+        since = (
+            previous_run.step_began
+            if previous_run is not None and previous_run.state != "pending"
+            else run.began
+        )
         for index in range(first, run.at):
             started_s = steps[index].began_s if index in steps else step_started_s
             steps[index] = StepTiming(

@@ -21,7 +21,7 @@ KEY_MESSAGE_BYTES_MAX: Final = 256
 PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", "black"]
 
 
-class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
+class PresenterKeyPress(Struct, frozen=True, forbid_unknown_fields=True):
     """A key press in a presenter view."""
 
     command: PresenterCommand = msgspec.field(name="do")
@@ -43,10 +43,10 @@ class StageControls(Protocol):
     def press(self, command: PresenterCommand, slide: int = 0) -> None: ...
 
 
-key_decoder: Final = msgspec.json.Decoder(PresenterKey)
+key_decoder: Final = msgspec.json.Decoder(PresenterKeyPress)
 
 
-def decode_key_press(text: str | bytes) -> PresenterKey:
+def decode_key_press(text: str | bytes) -> PresenterKeyPress:
     """Decode a key press message. Raise `msgspec.MsgspecError` if it's invalid."""
     return key_decoder.decode(text)
 
@@ -91,7 +91,7 @@ class SlideLine(Struct, frozen=True):
     shown: bool = True
 
 
-class StepLine(Struct, frozen=True):
+class CueStepLine(Struct, frozen=True):
     state: LineState
     text: str
     detail: str = msgspec.field(name="said", default="")
@@ -172,7 +172,7 @@ class PresenterSnapshot(Struct, frozen=True, tag="desk"):
     space: str
     """Description of what the space bar does now."""
     next_slide: NextSlide | None = msgspec.field(name="following")
-    cues: tuple[StepLine, ...]
+    cues: tuple[CueStepLine, ...]
     claims: tuple[ClaimLine, ...]
     cluster: str
     verdict: str

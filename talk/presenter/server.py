@@ -27,7 +27,7 @@ from talk.pictures.svg import TalkDisplay
 from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import (
     KEY_MESSAGE_BYTES_MAX,
-    PresenterKey,
+    PresenterKeyPress,
     StageControls,
     decode_key_press,
 )
@@ -60,7 +60,7 @@ TOKEN_REQUIRED: Final = (
 )
 
 
-class NotesError(Exception):
+class PresenterViewError(Exception):
     """The presenter view can't be served or reached."""
 
 
@@ -70,7 +70,7 @@ def generate_token() -> str:
     return "-".join(groups)
 
 
-class NotesSite(Site):
+class PresenterSite(Site):
     """The presenter view's web page and WebSocket endpoint, served from the stage's process."""
 
     path = "/notes"
@@ -88,7 +88,7 @@ class NotesSite(Site):
         host: str,
         token: str,
         initial_message: str,
-        on_key: Callable[[PresenterKey], None],
+        on_key: Callable[[PresenterKeyPress], None],
         render_slide_svg: Callable[[], str] = lambda: "",
     ) -> None:
         self._moment = LatestText()
@@ -112,7 +112,7 @@ class NotesSite(Site):
         return app
 
     async def start(self, port: int) -> None:
-        """Start listening on `port`. Raise `NotesError` on failure."""
+        """Start listening on `port`. Raise `PresenterViewError` on failure."""
         runner = self._runner = web.AppRunner(
             self.build_app(),
             access_log=None,
@@ -125,7 +125,7 @@ class NotesSite(Site):
             self._server = await loop.create_server(self._accept_connection, host, port)
         except (OSError, OverflowError) as error:
             await self.stop()
-            raise NotesError(
+            raise PresenterViewError(
                 f"cannot serve the notes at {self.host}:{port}: {_describe_bind_error(error)}"
             ) from None
         self.port = self._server.sockets[0].getsockname()[1]
@@ -244,7 +244,7 @@ class PresenterViewServer:
         self._clock = clock
         self._programme = build_deck_outline(performance.deck, timings)
         self.follower = TalkTimingTracker(len(performance.deck.slides))
-        self._site: NotesSite | None = None
+        self._site: PresenterSite | None = None
         self._address = ""
         self._snapshot_s = -1.0
         self._text = b""
@@ -260,10 +260,10 @@ class PresenterViewServer:
         return len(self._site.pages) if self._site is not None else 0
 
     async def start(self, host: str, port: int) -> None:
-        """Start the server with a new token. Raise `NotesError` on failure."""
+        """Start the server with a new token. Raise `PresenterViewError` on failure."""
         token = generate_token()
         first = msgspec.json.encode(self._programme).decode()
-        site = NotesSite(host, token, first, self._forward_key_press, self._current_slide_svg)
+        site = PresenterSite(host, token, first, self._forward_key_press, self._current_slide_svg)
         await site.start(port)
         self._site = site
         self._address = f"http://{url_host(host)}:{site.port}/notes?token={token}"
@@ -311,7 +311,7 @@ class PresenterViewServer:
             self._text = text
             self._site.publish(text.decode())
 
-    def _forward_key_press(self, key: PresenterKey) -> None:
+    def _forward_key_press(self, key: PresenterKeyPress) -> None:
         self._keys.press(key.command, key.slide)
         self._snapshot_s = -1.0
 

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.sim.interactive.links import (
     MAY_DIFFER,
-    LinkError,
     ReplayLink,
+    ReplayLinkError,
     format_link,
     parse_link,
     replay_notice_text,
@@ -134,7 +134,7 @@ class PageClusterApp(PageApp):
             fragment = format_link(
                 ReplayLink(source.setup, actions, shown_from, self._fingerprint, tab)
             )
-        except LinkError as error:
+        except ReplayLinkError as error:
             self.page.send("warning", text=f"This run cannot be shared, because {error}.")
         else:
             self.page.send("share", text=fragment)
@@ -173,7 +173,7 @@ class Site:
     def _parse_url_fragment(self) -> ReplayLink:
         try:
             link = parse_link(self._visit.fragment or "#", TABS_BY_NAME)
-        except LinkError as error:
+        except ReplayLinkError as error:
             self._page.send("warning", text=f"The link is invalid: {error}. This is a new run.")
             return ReplayLink()
         if replay_notice_text(link, self._visit.fingerprint) is MAY_DIFFER:

@@ -33,7 +33,7 @@ from talk.site.vendor import (
     FilesByPath,
     fetch_package,
     licence_notices,
-    read_pins,
+    read_pinned_packages,
     require_program_path,
     scratch_directory,
 )
@@ -87,9 +87,9 @@ def build_site(lessons: Sequence[Lesson], on_progress: Callable[[str], None]) ->
     return files | {"lessons.html": with_site_links(recorded, "").encode(), NO_JEKYLL: b""}
 
 
-def build_manual_files(stop: Event) -> FilesByPath:
+def build_manual_files(cancel_event: Event) -> FilesByPath:
     with scratch_directory() as directory:
-        build_manual(directory, stop)
+        build_manual(directory, cancel_event)
         paths = (path for path in sorted(directory.rglob("*")) if path.is_file())
         return {f"manual/{p.relative_to(directory).as_posix()}": p.read_bytes() for p in paths}
 
@@ -100,7 +100,7 @@ def live_page_files(
     """Return `index.html` and its assets. The name of their directory is a hash of its content, so a
     browser never combines the cached files of two builds.
     """
-    packages = {pin: fetch_package(pin, on_progress) for pin in read_pins()}
+    packages = {pin: fetch_package(pin, on_progress) for pin in read_pinned_packages()}
     by_name = {pin.name: files for pin, files in packages.items()}
     wheels = {
         n: d for pin, files in packages.items() if pin.tool == "pip" for n, d in files.items()

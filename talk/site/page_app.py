@@ -13,7 +13,7 @@ from tui.dashboard.app import MasterlessApp
 from tui.draw.frame import Frame
 from tui.keys import PROGRAM
 from tui.names import Action
-from tui.recording.timeline import is_drawable
+from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.status.health.verdict import verdict
 
@@ -95,7 +95,7 @@ class PageApp(MasterlessApp):
         return frame
 
     def status(self, scene: Scene) -> PageStatus:
-        if not is_drawable(scene.view):
+        if not has_state_to_draw(scene.view):
             return PageStatus()
         return PageStatus(verdict=verdict(scene.view, scene.now).text, notice=scene.notice)
 

@@ -49,7 +49,9 @@ try {
 """
 
 
-def pack_runtime(nodejs_path: str, pyodide: FilesByPath, extra_files: FilesByPath) -> FilesByPath:
+def pack_runtime(
+    nodejs_path: str, pyodide_files: FilesByPath, extra_files: FilesByPath
+) -> FilesByPath:
     """Return the compressed files, named as the worker requests them.
 
     `nodejs_path` is the path of Node.js, and `extra_files` has the files to install beside the project's packages.
@@ -60,8 +62,8 @@ def pack_runtime(nodejs_path: str, pyodide: FilesByPath, extra_files: FilesByPat
         for path in sorted((ROOT / package).rglob("*"))
         if path.suffix in (".py", ".tsv") and "talk/elixir/" not in path.as_posix()
     }
-    bytecode, early = _bytecode_and_boot_packages(nodejs_path, pyodide, app)
-    with ZipFile(BytesIO(pyodide["python_stdlib.zip"])) as source:
+    bytecode, early = _bytecode_and_boot_packages(nodejs_path, pyodide_files, app)
+    with ZipFile(BytesIO(pyodide_files["python_stdlib.zip"])) as source:
         library = {name: source.read(name) for name in source.namelist() if name[-1] != "/"}
     app = _select_files_to_ship(app, "/app", bytecode)
     with ZipFile(stored := BytesIO(), "w") as archive:
@@ -72,7 +74,7 @@ def pack_runtime(nodejs_path: str, pyodide: FilesByPath, extra_files: FilesByPat
                 app[name] = data
     index = json.dumps({name: len(data) for name, data in app.items()}).encode()
     files = {
-        "pyodide.asm.wasm": pyodide["pyodide.asm.wasm"],
+        "pyodide.asm.wasm": pyodide_files["pyodide.asm.wasm"],
         "python_stdlib.zip": stored.getvalue(),
     }
     packed = {name: gzip.compress(data, 7, mtime=0) for name, data in files.items()}
@@ -81,7 +83,7 @@ def pack_runtime(nodejs_path: str, pyodide: FilesByPath, extra_files: FilesByPat
 
 
 def _bytecode_and_boot_packages(
-    nodejs_path: str, pyodide: FilesByPath, app: FilesByPath
+    nodejs_path: str, pyodide_files: FilesByPath, app_files: FilesByPath
 ) -> tuple[FilesByPath, list[str]]:
     """Return the bytecode of the modules that the page imports, by the path of their source, and the
     names of the packages that Python needs before it can unpack the app.
@@ -89,7 +91,7 @@ def _bytecode_and_boot_packages(
     cache = cache_directory() / "bytecode"
     cache.mkdir(parents=True, exist_ok=True)
     with scratch_directory() as directory:
-        for folder, files in (("pyodide", pyodide), ("app", app)):
+        for folder, files in (("pyodide", pyodide_files), ("app", app_files)):
             for name, data in files.items():
                 path = directory / folder / name
                 path.parent.mkdir(parents=True, exist_ok=True)

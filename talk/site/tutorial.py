@@ -13,7 +13,7 @@ from talk.learn.app import TutorialApp
 from talk.learn.backends import RealTimeSimLessonBackend
 from talk.learn.card_text import card_sections, next_key_prompt
 from talk.learn.cli import SEED
-from talk.learn.controls import control_for_action
+from talk.learn.controls import user_input_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
@@ -65,7 +65,9 @@ class PageTutorial(PageApp, TutorialApp):
             for paragraph in section
         )
         typed = scene.typing.text if scene.typing is not None else ""
-        key, label = prompt = next_key_prompt(state, session.activity_text, typed, scene.selected)
+        key, label = prompt = next_key_prompt(
+            state, session.wait_description, typed, scene.selected
+        )
         if key and not typed and self._page < self._pages - 1:
             prompt = ("enter", label := "Read on.")
         elif not key:
@@ -73,7 +75,7 @@ class PageTutorial(PageApp, TutorialApp):
         elif state.next_action == "choose":  # Only the reader makes a prediction.
             prompt, label = (key, "Choose your answer on the card below."), ""
         elif key == "w":
-            label = f"Type the command :{control_for_action(state.step.action).command}"
+            label = f"Type the command :{user_input_for_action(state.step.action).command}"
         return replace(
             status,
             lesson=state.lesson.number,

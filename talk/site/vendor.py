@@ -48,7 +48,7 @@ class PinnedPackage(NamedTuple):
     platform: str = ""
 
 
-def read_pins() -> list[PinnedPackage]:
+def read_pinned_packages() -> list[PinnedPackage]:
     lines = Path(__file__).with_name("pins.txt").read_text("utf-8").splitlines()
     return [PinnedPackage(*line.split()) for line in lines if not line.startswith("#")]
 

@@ -2,7 +2,7 @@
 
 The inputs are key presses, finished actions and clock ticks. The outputs are commands (`StageCommand`) to
 prepare a cluster, perform an action or switch to the recording. The director does no I/O and
-evaluates conditions through `StageStatus.met`, so the same deck runs on real processes, in virtual
+evaluates conditions through `TimeAndState.met`, so the same deck runs on real processes, in virtual
 time and from a recording, and tests can use random decks and keys.
 
 When the presenter returns to a slide, its cues wait for a key press, so that no fault is repeated
@@ -45,8 +45,8 @@ CueState = Literal["pending", "running", "waiting", "holding", "late", "done", "
 OVER: Final[frozenset[CueState]] = frozenset({"done", "failed", "skipped"})
 
 
-class StageStatus(Struct, frozen=True):
-    """The current time and cluster state, as passed to `Director` with each event."""
+class TimeAndState(Struct, frozen=True):
+    """The current time and cluster state, as passed to `DeckRunner` with each event."""
 
     now: int
     """The cluster's current time, in microseconds."""
@@ -59,7 +59,7 @@ class StageStatus(Struct, frozen=True):
     None while the clock is running.
     """
 
-    def is_replay_waiting_for(self, run: CueRun) -> bool:
+    def is_replay_waiting_for(self, run: CueProgress) -> bool:
         """Return whether a recording is paused until this cue (a slide's script) performs its next
         action.
 
@@ -75,7 +75,7 @@ class StageStatus(Struct, frozen=True):
 
 class PrepareCluster(Struct, frozen=True, tag="prepare"):
     """A command to prepare the cluster for a slide. The caller reports the result with
-    `Director.on_cluster_prepared`.
+    `DeckRunner.on_cluster_prepared`.
     """
 
     need: ClusterSpec
@@ -89,7 +89,7 @@ class PrepareCluster(Struct, frozen=True, tag="prepare"):
 
 class PerformAction(Struct, frozen=True, tag="perform"):
     """A command to perform an action on the cluster. The caller reports the result with
-    `Director.on_action_result`.
+    `DeckRunner.on_action_result`.
     """
 
     run: int
@@ -125,7 +125,7 @@ class SwitchToRecording(Struct, frozen=True, tag="fall back"):
 StageCommand = PrepareCluster | PerformAction | SlideEntered | FirstActionDone | SwitchToRecording
 
 
-class CueRun(Struct, frozen=True):
+class CueProgress(Struct, frozen=True):
     """The progress of one cue on the current slide."""
 
     cue: Cue
@@ -200,7 +200,7 @@ def _rename_step_nodes(step: Step, replacements: Mapping[str, str]) -> Step:
             return step
 
 
-class Director:
+class DeckRunner:
     """The state machine that moves through a deck's slides and runs their cues."""
 
     def __init__(self, deck: Deck, *, unattended: bool = False) -> None:
@@ -210,7 +210,7 @@ class Director:
         self.place = -1
         self.step = 0
         """Number of pauses that have been passed on the current slide."""
-        self.runs: list[CueRun] = []
+        self.runs: list[CueProgress] = []
         self.caption = ""
         self.live: Diagram | None = None
         self.frozen = False
@@ -258,7 +258,7 @@ class Director:
         return self.deck.slides[place] if place is not None else None
 
     @property
-    def delay_warning(self) -> str:
+    def overdue_step_warning(self) -> str:
         """A warning about the first scripted step that has waited too long for its condition. It is
         empty if no step is overdue.
         """
@@ -294,7 +294,7 @@ class Director:
             return "key"
         return "end" if self._next_slide_index() is None else "key"
 
-    def _starts_automatically(self, run: CueRun) -> bool:
+    def _starts_automatically(self, run: CueProgress) -> bool:
         """Return whether a pending cue will start automatically, on entry or after a delay."""
         automatic = run.cue.trigger.kind in ("enter", "after")
         return run.state == "pending" and automatic and not self._revisited
@@ -302,7 +302,7 @@ class Director:
     # --- key presses -----------------------------------------------------------------------------
 
     def go_to_slide(
-        self, slide_index: int, moment: StageStatus, *, is_revisit: bool = False
+        self, slide_index: int, moment: TimeAndState, *, is_revisit: bool = False
     ) -> list[StageCommand]:
         """Open the slide at index `slide_index`. If `is_revisit` is set, reveal all its text and make its cues
         wait for a key press.
@@ -310,14 +310,16 @@ class Director:
         if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
         self._open_slide(slide_index, moment, is_revisit=is_revisit)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def restart_slide(self, moment: StageStatus) -> list[StageCommand]:
+    def restart_slide(self, moment: TimeAndState) -> list[StageCommand]:
         """Restart the current slide on a new cluster."""
         self._open_slide(self.place, moment, new_cluster=True)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def replace_deck(self, deck: Deck, slide_index: int, moment: StageStatus) -> list[StageCommand]:
+    def replace_deck(
+        self, deck: Deck, slide_index: int, moment: TimeAndState
+    ) -> list[StageCommand]:
         """Switch to an edited deck, and continue on the slide at index `slide_index`.
 
         If the edit changed the slide's live demo, the slide restarts, but text that was already
@@ -332,9 +334,9 @@ class Director:
                 slide_index, moment, new_cluster=self.dirty and not self.slide.is_static
             )
         self.step = self.slide.steps if step == old.steps else min(step, self.slide.steps)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def step_forward(self, moment: StageStatus) -> list[StageCommand]:
+    def step_forward(self, moment: TimeAndState) -> list[StageCommand]:
         """Advance the talk by one step. Do the first of these that is possible:
 
         - Resume a script (cue) that is waiting for a key press.
@@ -343,9 +345,9 @@ class Director:
         - Open the next slide.
         """
         self._step_forward(moment)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def step_backward(self, moment: StageStatus) -> list[StageCommand]:
+    def step_backward(self, moment: TimeAndState) -> list[StageCommand]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
         self.notice = ""
         before = [i for i in range(self.place) if is_in_main_sequence(self.deck.slides[i])]
@@ -357,9 +359,9 @@ class Director:
             self._open_slide(before[-1], moment, is_revisit=True)
         else:
             self.notice = AT_FIRST_SLIDE
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def _step_forward(self, moment: StageStatus) -> None:
+    def _step_forward(self, moment: TimeAndState) -> None:
         self.notice = ""
         if self.place < 0:
             self._open_slide(0, moment)
@@ -367,14 +369,14 @@ class Director:
         if self.preparing and not (self.slide.is_static and self.step < self.slide.steps):
             self.notice = TOO_SOON
             return
-        holding = self._first_cue_index_in("holding")
+        holding = self._first_cue_index_with_state("holding")
         if holding is not None:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
         elif (pending := self._next_keypress_cue_index()) is not None:
             self._start_cue(pending, moment)
-        elif (busy := self._first_cue_index_in("running", "waiting", "late")) is not None:
+        elif (busy := self._first_cue_index_with_state("running", "waiting", "late")) is not None:
             self._request_cue_skip(busy, moment)
         elif (following := self._next_slide_index()) is not None:
             returns = following == self._return_index and not is_in_main_sequence(self.slide)
@@ -382,7 +384,7 @@ class Director:
         else:
             self.notice = AT_LAST_SLIDE
 
-    def _request_cue_skip(self, cue_index: int, moment: StageStatus) -> None:
+    def _request_cue_skip(self, cue_index: int, moment: TimeAndState) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
         skips the cue.
         """
@@ -428,7 +430,7 @@ class Director:
         if (
             self.preparing
             or self.step < self.slide.steps
-            or self._first_cue_index_in("holding") is not None
+            or self._first_cue_index_with_state("holding") is not None
         ):
             return ""
         number = self._next_keypress_cue_index()
@@ -452,7 +454,7 @@ class Director:
 
     # --- switching backends -------------------------------------------------------------------------
 
-    def switch_backend(self, now: int) -> CueIndexesToRetry:
+    def on_backend_switched(self, now: int) -> CueIndexesToRetry:
         """Continue the talk on another backend, such as a recording, without changing the slide or
         step.
 
@@ -476,7 +478,7 @@ class Director:
 
     # --- events ----------------------------------------------------------------------------------
 
-    def on_cluster_prepared(self, moment: StageStatus, error: str = "") -> list[StageCommand]:
+    def on_cluster_prepared(self, moment: TimeAndState, error: str = "") -> list[StageCommand]:
         """Handle the end of cluster preparation. `error` is the error message if it failed."""
         self.preparing = False
         self.prepare_error = self.notice = error
@@ -484,10 +486,10 @@ class Director:
             self.need = None
             self._orders.append(SwitchToRecording(self.place, error))
         self._enter_slide(moment)
-        return self._take_commands()
+        return self._take_pending_commands()
 
     def on_action_result(
-        self, cue_index: int, moment: StageStatus, message: str, *, succeeded: bool = True
+        self, cue_index: int, moment: TimeAndState, message: str, *, succeeded: bool = True
     ) -> list[StageCommand]:
         """Handle the result of a cue's action. `message` describes the result, and `succeeded` is false if
         the action failed.
@@ -501,18 +503,18 @@ class Director:
                 self._end_cue(cue_index, "failed", moment)
             else:
                 self._advance_cue(cue_index, moment)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def tick(self, moment: StageStatus) -> list[StageCommand]:
+    def tick(self, moment: TimeAndState) -> list[StageCommand]:
         if not self.preparing:
             for number, run in enumerate(self.runs):
                 if run.state == "pending" and self._is_triggered(run.cue, moment):
                     self._start_cue(number, moment)
             for number in range(len(self.runs)):
                 self._poll_cue(number, moment)
-        return self._take_commands()
+        return self._take_pending_commands()
 
-    def _is_triggered(self, cue: Cue, moment: StageStatus) -> bool:
+    def _is_triggered(self, cue: Cue, moment: TimeAndState) -> bool:
         if self._revisited:
             return False
         match cue.trigger.kind:
@@ -526,7 +528,7 @@ class Director:
             case "key":
                 return False
 
-    def _poll_cue(self, cue_index: int, moment: StageStatus) -> None:
+    def _poll_cue(self, cue_index: int, moment: TimeAndState) -> None:
         """Check whether a waiting script (cue) can continue.
 
         The cue continues if its condition is now true or its sleep has ended. This method also
@@ -554,14 +556,16 @@ class Director:
                     self.runs[cue_index] = replace(run, message=reason)
                     self._end_cue(cue_index, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
-                self._run_steps(cue_index, moment)  # Resume a cue that reached `TURN_MAX` steps.
+                self._run_cue_steps(
+                    cue_index, moment
+                )  # Resume a cue that reached `TURN_MAX` steps.
 
     # --- slides ----------------------------------------------------------------------------------
 
     def _open_slide(
         self,
         slide_index: int,
-        moment: StageStatus,
+        moment: TimeAndState,
         *,
         is_revisit: bool = False,
         new_cluster: bool = False,
@@ -570,7 +574,7 @@ class Director:
         slide = self.slide
         self.step = slide.steps if is_revisit else 0
         self._revisited = is_revisit
-        self.runs = [CueRun(cue) for cue in slide.cues]
+        self.runs = [CueProgress(cue) for cue in slide.cues]
         self.caption = ""
         self.frozen = False
         self.live = slide.diagrams[0] if slide.diagrams else None
@@ -596,7 +600,7 @@ class Director:
         if not self.preparing:
             self._enter_slide(moment)
 
-    def _enter_slide(self, moment: StageStatus) -> None:
+    def _enter_slide(self, moment: TimeAndState) -> None:
         """Record that the current slide has started.
 
         The slide's scripts (cues) don't start until the next tick, so that they don't react to
@@ -608,22 +612,22 @@ class Director:
 
     # --- cues ------------------------------------------------------------------------------------
 
-    def _start_cue(self, cue_index: int, moment: StageStatus) -> None:
+    def _start_cue(self, cue_index: int, moment: TimeAndState) -> None:
         self.runs[cue_index] = run = replace(
             self.runs[cue_index], state="running", began=moment.now
         )
         if not any(isinstance(step, Act) for step in run.cue.steps):
             self._orders.append(FirstActionDone(self.place, cue_index, run.cue.alias))
-        self._run_steps(cue_index, moment)
+        self._run_cue_steps(cue_index, moment)
 
-    def _advance_cue(self, cue_index: int, moment: StageStatus) -> None:
+    def _advance_cue(self, cue_index: int, moment: TimeAndState) -> None:
         run = self.runs[cue_index]
         self.runs[cue_index] = replace(run, at=run.at + 1, state="running")
         if run.at_first_action:
             self._orders.append(FirstActionDone(self.place, cue_index, run.cue.alias))
-        self._run_steps(cue_index, moment)
+        self._run_cue_steps(cue_index, moment)
 
-    def _run_steps(self, cue_index: int, moment: StageStatus) -> None:
+    def _run_cue_steps(self, cue_index: int, moment: TimeAndState) -> None:
         """Run a cue's steps until one has to wait or the cue ends."""
         for _ in range(TURN_MAX):
             run = self.runs[cue_index]
@@ -653,10 +657,10 @@ class Director:
         # The remaining steps run at the next tick.
         self.runs[cue_index] = replace(self.runs[cue_index], state="waiting")
 
-    def _end_cue(self, cue_index: int, state: CueState, moment: StageStatus) -> None:
+    def _end_cue(self, cue_index: int, state: CueState, moment: TimeAndState) -> None:
         self.runs[cue_index] = replace(self.runs[cue_index], state=state, ended=moment.now)
 
-    def _first_cue_index_in(self, *states: CueState) -> int | None:
+    def _first_cue_index_with_state(self, *states: CueState) -> int | None:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
 
     def _next_keypress_cue_index(self) -> int | None:
@@ -670,9 +674,9 @@ class Director:
                 return number
         return None
 
-    def _take_commands(self) -> list[StageCommand]:
+    def _take_pending_commands(self) -> list[StageCommand]:
         if (
-            self._first_cue_index_in("running", "waiting", "late") is None
+            self._first_cue_index_with_state("running", "waiting", "late") is None
         ):  # No cue is left to skip.
             self._cancel_skip_request()
         orders, self._orders = self._orders, []

@@ -118,9 +118,9 @@ class FactStatistics:
         for fact in facts:
             if fact.at >= self._earliest:
                 self.facts += 1
-                self._count(fact)
+                self._count_fact(fact)
 
-    def _count(self, fact: Fact) -> None:
+    def _count_fact(self, fact: Fact) -> None:
         match fact.payload:
             case MemberChanged(claim=claim):
                 if claim.state is MemberState.DEAD:
@@ -212,7 +212,7 @@ class FactStatistics:
             first_facts.setdefault(key, fact)
 
 
-class MeasureInput(Struct, frozen=True):
+class ClusterStats(Struct, frozen=True):
     """The data from which a metric is computed: the cluster's state, the current time and
     statistics about recent events.
     """

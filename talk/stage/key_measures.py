@@ -6,51 +6,51 @@ from functools import partial
 from typing import Final
 
 from cluster.values.steps import ANY, Fate, StepMessage
-from talk.stage.evidence import UNKNOWN, MeasuredValue, MeasureInput
+from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
 from tui.status.details.key_detail import compare_with_replicas
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import KeyOperation
 
 
-def _operations_of_kind(evidence: MeasureInput, kind: str) -> list[KeyOperation]:
+def _operations_of_kind(evidence: ClusterStats, kind: str) -> list[KeyOperation]:
     return [operation for operation in evidence.since.keys.operations if operation.kind == kind]
 
 
-def _count_writes(outcome: str, evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_writes(outcome: str, evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     writes = _operations_of_kind(evidence, "put")
     return MeasuredValue(sum(write.outcome == outcome for write in writes), len(writes), "writes")
 
 
-def _count_acks(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_acks(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     writes = _operations_of_kind(evidence, "put")
     return MeasuredValue(len(writes[-1].replicas), 1) if writes else UNKNOWN
 
 
-def _count_reads(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_reads(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     answered = sum(read.outcome in ("ok", "absent") for read in reads)
     return MeasuredValue(answered, len(reads), "reads")
 
 
-def _count_reads_with_value(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def _count_reads_with_value(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(sum(args[0] in read.values for read in reads), len(reads), "reads")
 
 
-def _count_last_read_values(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_values_in_last_read(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
 
 
-def _count_stale_reads(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def _count_stale_reads(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     causes = [read.missed.cause for read in reads if read.missed is not None]
     return MeasuredValue(sum(args[0] in (ANY, cause) for cause in causes), len(reads), "reads")
 
 
-def _count_reads_of_unacked_writes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_reads_of_unacked_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     writes, reads = _operations_of_kind(evidence, "put"), _operations_of_kind(evidence, "get")
     unacknowledged = {(write.key, write.value) for write in writes}
     unacknowledged -= {(write.key, write.value) for write in writes if write.outcome == "ok"}
@@ -58,24 +58,24 @@ def _count_reads_of_unacked_writes(evidence: MeasureInput, _args: MeasureArgs) -
     return MeasuredValue(count, len(reads), "reads")
 
 
-def _count_quorum_overrides(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_quorum_overrides(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     default_w, default_r = write_and_read_quorums(evidence.view)
     operations = evidence.since.keys.operations
     custom = (op.r not in (0, default_r) or op.w not in (0, default_w) for op in operations)
     return MeasuredValue(sum(custom), 1)
 
 
-def _count_kills_and_pauses(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def _count_kills_and_pauses(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return MeasuredValue(evidence.since.counts["stops"], 1)
 
 
-def _count_up_to_date_replicas(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def _count_up_to_date_replicas(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     copies = evidence.since.keys.copies.get(args[0], ())
     newest = sum(compare_with_replicas(copy, copies) == "newest" for copy in copies)
     return MeasuredValue(newest, len(copies), "nodes")
 
 
-def _count_key_values_on_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     node, key = args
     for copy in evidence.since.keys.copies.get(key, ()):
         if copy.node == node and copy.held is not None:
@@ -83,8 +83,8 @@ def _count_key_values_on_node(evidence: MeasureInput, args: MeasureArgs) -> Meas
     return UNKNOWN
 
 
-def _percent_replicas_moved(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
-    rings = [common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
+def _percent_replicas_moved(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
+    rings = [most_common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
     before, after = (
         {(number, ring.members[i]) for number, owners in enumerate(ring.owners) for i in owners}
         if ring is not None
@@ -97,7 +97,7 @@ def _percent_replicas_moved(evidence: MeasureInput, _args: MeasureArgs) -> Measu
 
 
 def _count_messages(
-    outcomes: tuple[Fate, ...], evidence: MeasureInput, args: MeasureArgs
+    outcomes: tuple[Fate, ...], evidence: ClusterStats, args: MeasureArgs
 ) -> MeasuredValue:
     if (steps := evidence.since.keys.steps) is None:
         return UNKNOWN
@@ -113,7 +113,7 @@ KEY_MEASURES: Final = (
     Measure("acks", (), "", "nodes that acknowledged the latest write", _count_acks, noun="node(s)", preposition="in"),
     Measure("reads", (), "", "reads of this step that succeeded", _count_reads),
     Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _count_reads_with_value),
-    Measure("values", (), "", "values that the latest read returned", _count_last_read_values, noun="value(s)", preposition="in"),
+    Measure("values", (), "", "values that the latest read returned", _count_values_in_last_read, noun="value(s)", preposition="in"),
     Measure("unknown", (), "", "writes of this step whose outcome is unknown", partial(_count_writes, "unknown"), noun="write(s)", preposition="in"),
     Measure("stale", ("CAUSE",), "", "reads of this step that missed an acknowledged write", _count_stale_reads),
     Measure("unacknowledged", (), "", "reads of this step that returned an unacknowledged write", _count_reads_of_unacked_writes),

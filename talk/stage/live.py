@@ -251,7 +251,7 @@ class LiveBackend:
                 return await self._drain_node(demo, NodeId(name))
             case "put", (count,):
                 before = demo.workload.acknowledged
-                await demo.workload.write_extra_answers(int(count))
+                await demo.workload.write_extra_quiz_answers(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
             case "audit", ():
                 await demo.lab.wait_until_serving()
@@ -262,7 +262,7 @@ class LiveBackend:
             case "fill", (room, storage_mode):
                 return await demo.run_quiz_room(room, KEEPS[storage_mode])
             case "count", (room,):
-                return await demo.check_lost_answers(room)
+                return await demo.check_lost_quiz_answers(room)
             case "crash", (room,):
                 await demo.players.crash_room(room)
                 return f"crashed {room}"

@@ -1,7 +1,7 @@
 """The measures that claims and cues can refer to. Each has a name and arguments, and yields one
 number.
 
-A measure reads only its `MeasureInput`. If a value isn't available, for example because no node has
+A measure reads only its `ClusterStats`. If a value isn't available, for example because no node has
 reported or no audit has finished, the measure returns `UNKNOWN`, which is neither true nor false.
 To add a measure, write its function, add a row to `MEASURES`, and test it with both a passing and a
 failing case.
@@ -22,10 +22,10 @@ from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact, RoomCounted
 from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
-from talk.stage.evidence import REPORTS, UNKNOWN, MeasuredValue, MeasureInput
+from talk.stage.evidence import REPORTS, UNKNOWN, ClusterStats, MeasuredValue
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
-from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
+from tui.status.state.coverage import live_replica_histogram, most_common_ring, replicas_per_member
 from tui.status.state.masters import leaders
 from tui.view.model import NodeView
 
@@ -34,7 +34,7 @@ from tui.view.model import NodeView
 MeasureArgs = tuple[str, ...]
 
 
-def acknowledged_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def acknowledged_quiz_answers(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -42,7 +42,7 @@ def acknowledged_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> Mea
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
-def failed_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def failed_quiz_answers(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -50,14 +50,14 @@ def failed_quiz_answers(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredV
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
-def availability(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def availability(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     since = evidence.since
     if not since.attempts:
         return UNKNOWN
     return MeasuredValue(100 * since.successes / since.attempts, since.attempts, "operations")
 
 
-def longest_outage(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def longest_outage(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest period without a successful operation, in seconds."""
     since = evidence.since
     if since.load is None:
@@ -65,7 +65,7 @@ def longest_outage(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return MeasuredValue(since.silence_us / 1e6, since.attempts)
 
 
-def lost_writes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def lost_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Count the lost writes: quiz answers that were acknowledged but couldn't be read back.
 
     The count is unknown until an audit has finished reading the answers back.
@@ -81,11 +81,11 @@ def _measured_or_unknown(value: float, total: int, total_unit: str) -> MeasuredV
     return MeasuredValue(float(value), total, total_unit) if total else UNKNOWN
 
 
-def _reporting_nodes(evidence: MeasureInput) -> list[NodeView]:
+def _reporting_nodes(evidence: ClusterStats) -> list[NodeView]:
     return [evidence.view.nodes[name] for name in live_observers(evidence.view.nodes, evidence.now)]
 
 
-def _hint_count(evidence: MeasureInput, target_node: str) -> MeasuredValue:
+def _hint_count(evidence: ClusterStats, target_node: str) -> MeasuredValue:
     nodes = _reporting_nodes(evidence)
     count = sum(
         depth.count for n in nodes for depth in n.hints if target_node in ("", depth.target)
@@ -93,43 +93,43 @@ def _hint_count(evidence: MeasureInput, target_node: str) -> MeasuredValue:
     return _measured_or_unknown(count, len(nodes), "nodes")
 
 
-def pending_hint_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def pending_hint_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return _hint_count(evidence, "")
 
 
-def pending_hints_for_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def pending_hints_for_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _hint_count(evidence, args[0])
 
 
-def hints_stored(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def hints_stored(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("hints-stored")
 
 
-def hints_delivered(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def hints_delivered(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("hints-delivered")
 
 
-def _partition_counts_by_live_replicas(evidence: MeasureInput) -> tuple[int, ...]:
+def _partition_counts_by_live_replicas(evidence: ClusterStats) -> tuple[int, ...]:
     consensus = member_agreement(evidence.view, evidence.now)
-    return partitions_by_replica_count(evidence.view.nodes, consensus, evidence.now)
+    return live_replica_histogram(evidence.view.nodes, consensus, evidence.now)
 
 
-def unserved_partitions(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def unserved_partitions(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     counts = _partition_counts_by_live_replicas(evidence)
     return MeasuredValue(float(counts[0]), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def under_replicated_partitions(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def under_replicated_partitions(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     counts = _partition_counts_by_live_replicas(evidence)
     return MeasuredValue(float(sum(counts[:-1])), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def partitions_in_transfer(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def partitions_in_transfer(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     nodes = _reporting_nodes(evidence)
     return _measured_or_unknown(sum(node.filling for node in nodes), len(nodes), "nodes")
 
 
-def unsynced_replica_pairs(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def unsynced_replica_pairs(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Count the pairs of replicas that aren't known to be in sync.
 
     A pair counts if its Merkle trees differ, or if they haven't been compared since the measurement
@@ -146,20 +146,20 @@ def unsynced_replica_pairs(evidence: MeasureInput, _args: MeasureArgs) -> Measur
     return _measured_or_unknown(unequal_count, len(rows), "replica pairs")
 
 
-def keys_repaired(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def keys_repaired(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("keys-repaired")
 
 
-def node_replica_share(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
-    ring = common_ring(evidence.view.nodes, evidence.now)
+def node_replica_share(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    ring = most_common_ring(evidence.view.nodes, evidence.now)
     counts = replicas_per_member(ring) if ring is not None else {}
     if not (total := sum(counts.values())):
         return UNKNOWN
     return MeasuredValue(100 * counts.get(NodeId(args[0]), 0) / total, total, "replicas")
 
 
-def max_to_mean_replica_ratio(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
-    ring = common_ring(evidence.view.nodes, evidence.now)
+def max_to_mean_replica_ratio(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
+    ring = most_common_ring(evidence.view.nodes, evidence.now)
     counts = replicas_per_member(ring) if ring is not None else {}
     total = sum(counts.values())
     if not total:
@@ -170,19 +170,19 @@ def max_to_mean_replica_ratio(evidence: MeasureInput, _args: MeasureArgs) -> Mea
 # --- membership: views, failure detection and its cost ---------------------------------------------
 
 
-def distinct_membership_views(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def distinct_membership_views(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     consensus = member_agreement(evidence.view, evidence.now)
     different = set(consensus.differing.values())
     return _measured_or_unknown(len(different), len(consensus.observers), "nodes")
 
 
-def distinct_rings(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def distinct_rings(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     node_rings = [node.ring for node in _reporting_nodes(evidence)]
     digests = {ring.digest for ring in node_rings if ring is not None}
     return MeasuredValue(float(len(digests)), len(node_rings), "nodes") if digests else UNKNOWN
 
 
-def alive_members(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def alive_member_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of nodes that most of their peers consider alive."""
     consensus = member_agreement(evidence.view, evidence.now)
     alive = sum(consensus.majority_state(name) is MemberState.ALIVE for name in consensus.subjects)
@@ -190,7 +190,7 @@ def alive_members(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
 
 
 def _count_peers_with_state(
-    evidence: MeasureInput, args: MeasureArgs, *states: MemberState
+    evidence: ClusterStats, args: MeasureArgs, *states: MemberState
 ) -> MeasuredValue:
     name = NodeId(args[0])
     observers = live_observers(evidence.view.nodes, evidence.now)
@@ -200,41 +200,41 @@ def _count_peers_with_state(
     return _measured_or_unknown(count, len(others), "others")
 
 
-def peers_suspecting_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def peers_suspecting_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     doubted = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
     return _count_peers_with_state(evidence, args, *doubted)
 
 
-def peers_marking_node_dead(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def peers_marking_node_dead(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _count_peers_with_state(evidence, args, MemberState.DEAD, MemberState.REMOVED)
 
 
-def peers_marking_node_alive(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def peers_marking_node_alive(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _count_peers_with_state(evidence, args, MemberState.ALIVE)
 
 
-def _count_facts(evidence: MeasureInput, facts: Collection[Fact]) -> MeasuredValue:
+def _count_facts(evidence: ClusterStats, facts: Collection[Fact]) -> MeasuredValue:
     return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, next(iter(facts), None))
 
 
-def suspicion_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def suspicion_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return _count_facts(evidence, evidence.since.suspicions.values())
 
 
-def declared_dead_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def declared_dead_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return _count_facts(evidence, evidence.since.deaths.values())
 
 
-def dead_reports_for_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def dead_reports_for_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     facts = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
     return _count_facts(evidence, facts)
 
 
-def refuted_suspicion_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def refuted_suspicion_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("refutations")
 
 
-def incarnation_increase(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def incarnation_increase(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     name = NodeId(args[0])
     now, before = evidence.view.nodes.get(name), evidence.since.view.nodes.get(name)
     if now is None or before is None or now.epoch != before.epoch:
@@ -242,7 +242,7 @@ def incarnation_increase(evidence: MeasureInput, args: MeasureArgs) -> MeasuredV
     return MeasuredValue(float(now.incarnation - before.incarnation), 1, "life")
 
 
-def _latest_incident(evidence: MeasureInput, args: MeasureArgs) -> Incident | None:
+def _latest_incident(evidence: ClusterStats, args: MeasureArgs) -> Incident | None:
     """Return a node's latest incident. Ignore incidents that began more than two seconds before the
     measurement did.
     """
@@ -252,7 +252,7 @@ def _latest_incident(evidence: MeasureInput, args: MeasureArgs) -> Incident | No
 
 
 def _incident_stage_duration(
-    evidence: MeasureInput, args: MeasureArgs, start_stage: str, end_stage: str
+    evidence: ClusterStats, args: MeasureArgs, start_stage: str, end_stage: str
 ) -> MeasuredValue:
     incident = _latest_incident(evidence, args)
     if incident is None:
@@ -267,19 +267,19 @@ def _incident_stage_duration(
     return MeasuredValue((stage.ended - began) / 1e6, 1, "incident")
 
 
-def time_to_suspicion(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def time_to_suspicion(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _incident_stage_duration(evidence, args, "fault", "silent")
 
 
-def time_to_declared_dead(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def time_to_declared_dead(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _incident_stage_duration(evidence, args, "fault", "suspected")
 
 
-def dissemination_time(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def gossip_spread_time(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     return _incident_stage_duration(evidence, args, "suspected", "dead")
 
 
-def time_to_rejoin(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def time_to_rejoin(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     # Filter by the time of the node's return, because its failure can be much older.
     began = evidence.since.at - 2_000_000
     candidates = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
@@ -289,11 +289,11 @@ def time_to_rejoin(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     return MeasuredValue((stage.ended - stage.began) / 1e6, 1, "incident")
 
 
-def ring_changes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def ring_change_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("ring-changes")
 
 
-def messages_per_node(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def messages_per_node(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     spans = evidence.since.pulses_us
     covered_us = sum(spans.values())
     if not covered_us:
@@ -301,14 +301,14 @@ def messages_per_node(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredVal
     return MeasuredValue(sum(evidence.since.sent.values()) * 1e6 / covered_us, len(spans), "nodes")
 
 
-def event_loop_lag(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def event_loop_lag(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return _measured_or_unknown(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
 
 
 # --- processes: nodes, masters, rooms --------------------------------------------------------------
 
 
-def running_nodes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def running_node_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of running node processes, as observed by the launcher."""
     seen = [node.process for node in evidence.view.nodes.values()]
     if not any(state != "unknown" for state in seen):
@@ -316,7 +316,7 @@ def running_nodes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
     return MeasuredValue(float(seen.count("running")), len(seen), "processes")
 
 
-def acting_master_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def acting_master_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the number of nodes that report being the master. The value is unknown if no node
     reports.
     """
@@ -324,7 +324,7 @@ def acting_master_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredV
     return _measured_or_unknown(len(leaders(evidence.view, evidence.now)), len(observers), "nodes")
 
 
-def split_brain_time(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def split_brain_time(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the seconds during which more than one node acted as master, since the measurement
     began.
     """
@@ -344,42 +344,42 @@ def split_brain_time(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValu
     return MeasuredValue(total / 1e6, len(terms), "terms")
 
 
-def stale_term_rejections(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def stale_term_rejections(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the writes that were rejected because they came from a master with an old term."""
     return evidence.since.category_count("terms-refused")
 
 
-def discarded_writes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def discarded_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("writes-discarded")
 
 
-def longest_queue(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def longest_queue_length(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     lengths = [node.queue for node in _reporting_nodes(evidence)]
     return _measured_or_unknown(max(lengths, default=0), len(lengths), "nodes")
 
 
-def known_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def known_room_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     total = check_rooms(evidence.view, evidence.now).total
     return _measured_or_unknown(total, total, "rooms")
 
 
-def healthy_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def healthy_room_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     unhealthy = len(status.duplicated) + len(status.failed) + len(status.waiting)
     return _measured_or_unknown(status.total - unhealthy, status.total, "rooms")
 
 
-def unavailable_room_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def unavailable_room_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return _measured_or_unknown(len(status.waiting) + len(status.failed), status.total, "rooms")
 
 
-def rooms_on_multiple_nodes(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def rooms_on_multiple_nodes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return _measured_or_unknown(len(status.duplicated), status.total, "rooms")
 
 
-def rooms_on_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def rooms_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     """Measure the number of rooms that a node reports running, or 0 if the node isn't alive."""
     view, name = evidence.view, NodeId(args[0])
     total = len(view.rooms.by_name)
@@ -390,16 +390,16 @@ def rooms_on_node(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
     return MeasuredValue(float(room_count), total, "rooms")
 
 
-def room_crash_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def room_crash_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("exits-crashed")
 
 
-def room_restart_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def room_restart_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     durations_us = evidence.since.restarts_us
     return MeasuredValue(float(len(durations_us)), evidence.since.facts, REPORTS)
 
 
-def longest_room_restart(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def longest_room_restart(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest room restart in milliseconds, from the start of the restart until the
     room served requests.
     """
@@ -407,7 +407,7 @@ def longest_room_restart(evidence: MeasureInput, _args: MeasureArgs) -> Measured
     return _measured_or_unknown(max(durations_us, default=0) / 1e3, len(durations_us), "restarts")
 
 
-def quiz_answers_in_room(evidence: MeasureInput, args: MeasureArgs) -> MeasuredValue:
+def quiz_answers_in_room(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     fact = evidence.since.rooms_counted.get(args[0])
     if fact is None or not isinstance(fact.payload, RoomCounted):
         return UNKNOWN
@@ -415,28 +415,28 @@ def quiz_answers_in_room(evidence: MeasureInput, args: MeasureArgs) -> MeasuredV
     return MeasuredValue(float(counted.held), counted.acknowledged, "answers kept", fact)
 
 
-def supervisor_escalation_count(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def supervisor_escalation_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("escalations")
 
 
-def rooms_migrated(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def rooms_migrated(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     return evidence.since.category_count("rooms-handed-over")
 
 
-def longest_room_migration(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def longest_room_migration(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
     gaps_us = evidence.since.lost_us
     return MeasuredValue(max(gaps_us) / 1e3, len(gaps_us), "handovers") if gaps_us else UNKNOWN
 
 
-def rooms_merged(evidence: MeasureInput, _args: MeasureArgs) -> MeasuredValue:
+def rooms_merged(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     since = evidence.since
     return MeasuredValue(
         float(len(since.merged)), since.facts, REPORTS, since.last.get("names-won")
     )
 
 
-MeasureFunction = Callable[[MeasureInput, tuple[str, ...]], MeasuredValue]
+MeasureFunction = Callable[[ClusterStats, tuple[str, ...]], MeasuredValue]
 
 
 class Measure(Struct, frozen=True):
@@ -499,7 +499,7 @@ MEASURES: Final = _index_by_name(
     # Membership
     Measure("views", (), "", "distinct membership views among reporting nodes", distinct_membership_views, noun="view(s)", preposition="at"),
     Measure("rings", (), "", "distinct rings among reporting nodes", distinct_rings, noun="ring(s)", preposition="at"),
-    Measure("members", (), "", "nodes that their peers consider alive", alive_members, noun="alive"),
+    Measure("members", (), "", "nodes that their peers consider alive", alive_member_count, noun="alive"),
     _parameterized_measure("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting_node),
     _parameterized_measure("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_node_dead),
     _parameterized_measure("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_node_alive),
@@ -510,9 +510,9 @@ MEASURES: Final = _index_by_name(
     _parameterized_measure("incarnations", NODE, "", "increments of the incarnation number by {}", incarnation_increase),
     Measure("noticed-s", NODE, "s", "time from the fault to the first suspicion", time_to_suspicion),
     _parameterized_measure("declared-s", NODE, "s", "time from the fault until a node declared {} dead", time_to_declared_dead),
-    _parameterized_measure("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", dissemination_time),
+    _parameterized_measure("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", gossip_spread_time),
     _parameterized_measure("back-s", NODE, "s", "time from a node's return until all nodes consider {} alive", time_to_rejoin),
-    Measure("ring-changes", (), "", "times that a node switched to a new ring", ring_changes, noun="change(s)", preposition="in"),
+    Measure("ring-changes", (), "", "times that a node switched to a new ring", ring_change_count, noun="change(s)", preposition="in"),
     Measure("messages-per-node", (), "/s", "messages sent per node per second", messages_per_node),
     Measure("lag", (), "ms", "highest event loop lag of any node", event_loop_lag),
     # Data
@@ -533,12 +533,12 @@ MEASURES: Final = _index_by_name(
     _parameterized_measure("share", NODE, "%", "share of all partition replicas owned by {}", node_replica_share),
     Measure("largest-share", (), "x", "largest share of any node, divided by the mean", max_to_mean_replica_ratio),
     # Masters and rooms
-    Measure("running", (), "", "running node processes", running_nodes),
+    Measure("running", (), "", "running node processes", running_node_count),
     Measure("masters", (), "", "nodes that currently act as master", acting_master_count, noun="master(s)", preposition="among"),
     Measure("two-masters", (), "s", "time with more than one master", split_brain_time),
     Measure("terms-refused", (), "", "writes rejected because of an old term", stale_term_rejections, noun="rejected", preposition="in"),
     Measure("discarded", (), "", "acknowledged writes discarded to resynchronize with a new master", discarded_writes, noun="discarded", preposition="in"),
-    Measure("queue", (), "", "longest request queue of any node", longest_queue, noun="waiting", preposition="at"),
+    Measure("queue", (), "", "longest request queue of any node", longest_queue_length, noun="waiting", preposition="at"),
     Measure("rooms", (), "", "known rooms", known_room_count),
     Measure("rooms-served", (), "", "rooms that exactly one node serves", healthy_room_count),
     Measure("rooms-unserved", (), "", "rooms that no node serves", unavailable_room_count, noun="unserved"),
@@ -555,6 +555,6 @@ MEASURES: Final = _index_by_name(
 )  # fmt: skip
 
 
-def evaluate_measure(name: str, evidence: MeasureInput, args: tuple[str, ...]) -> MeasuredValue:
+def evaluate_measure(name: str, evidence: ClusterStats, args: tuple[str, ...]) -> MeasuredValue:
     """Return the current value of a measure. Raise `KeyError` if the name is unknown."""
     return MEASURES[name].read(evidence, args)

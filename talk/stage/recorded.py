@@ -61,7 +61,7 @@ class RecordedAction(Struct):
     """Time at which the action finished, or 0 if that wasn't recorded."""
 
 
-class SlideVisit(Struct):
+class SlideSegment(Struct):
     """The part of a recording during which one slide was displayed.
 
     `t` is the start timestamp in the file, and `seq` is the start position in the sequence of
@@ -83,38 +83,40 @@ class SlideVisit(Struct):
     end_seq: int = 0
 
 
-class _SlideVisitParser:
+class _SlideSegmentParser:
     def __init__(self) -> None:
-        self.found: list[SlideVisit] = []
+        self.found: list[SlideSegment] = []
         self._offset_us = 0
         self._label = ""
         self._stretch = 1.0
 
     @property
-    def _current_visit(self) -> SlideVisit | None:
+    def _current_segment(self) -> SlideSegment | None:
         return self.found[-1] if self.found and not self.found[-1].end_t else None
 
     def read(self, mark: RecordedMark) -> None:
         if match := _CLUSTER.fullmatch(mark.label):
             self._offset_us, self._label = int(match[1]), match[2]
         elif match := _SLIDE.fullmatch(mark.label):
-            self._end_current_visit(mark)
+            self._end_current_segment(mark)
             stretches = [(mark.t, self._stretch)]
             self.found.append(
-                SlideVisit(match[1], mark.t, mark.seq, self._offset_us, self._label, [], stretches)
+                SlideSegment(
+                    match[1], mark.t, mark.seq, self._offset_us, self._label, [], stretches
+                )
             )
         elif mark.label == LEFT:
-            self._end_current_visit(mark)
+            self._end_current_segment(mark)
         else:
             self._read_event(mark)
 
-    def _end_current_visit(self, mark: RecordedMark) -> None:
-        if (visit := self._current_visit) is not None:
+    def _end_current_segment(self, mark: RecordedMark) -> None:
+        if (visit := self._current_segment) is not None:
             visit.end_t, visit.end_seq = mark.t, mark.seq
 
     def _read_event(self, mark: RecordedMark) -> None:
         keyword, _, rest = mark.label.partition(" ")
-        visit = self._current_visit
+        visit = self._current_segment
         if keyword == "stretch":
             self._stretch = _parse_slowdown_factor(rest)
         if visit is None:
@@ -135,13 +137,13 @@ class _SlideVisitParser:
                 pass
 
 
-def parse_slide_visits(marks: Iterable[RecordedMark]) -> list[SlideVisit]:
+def parse_slide_segments(marks: Iterable[RecordedMark]) -> list[SlideSegment]:
     """Return the periods during which each slide was displayed in a recording, in order.
 
     The periods are derived from the recording's timeline marks. If the recording is truncated, the
     last period has no end time.
     """
-    reader = _SlideVisitParser()
+    reader = _SlideSegmentParser()
     for note in marks:
         if note.kind == KIND:
             reader.read(note)
@@ -185,10 +187,10 @@ class RecordedBackend:
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
         self._slide_names = slide_names(deck.slides)
-        all_visits = parse_slide_visits(recording.marks)
+        all_visits = parse_slide_segments(recording.marks)
         if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
             all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
-        self._visits: dict[str, SlideVisit] = {}
+        self._visits: dict[str, SlideSegment] = {}
         for visit in all_visits:
             best = self._visits.get(visit.name)
             if best is None or len(visit.acts) >= len(best.acts):
@@ -201,14 +203,14 @@ class RecordedBackend:
         # Slides that a truncated recording lacks might have been lost, so a check must report them.
         self.missing = frozenset() if recording.cut_off else absent
         self.warning = self._describe_missing_content(len(absent))
-        self._visit = SlideVisit("", recording.begin_us, recording.first, 0, "", [], [])
+        self._visit = SlideSegment("", recording.begin_us, recording.first, 0, "", [], [])
         self._pending_actions: list[RecordedAction] = []
         self._t = recording.begin_us
         self._position = recording.first
         self._current_action: RecordedAction | None = None
         """The action that is being replayed."""
 
-    def _describe_missing_content(self, missing_slides: int) -> str:
+    def _describe_missing_content(self, missing_slide_count: int) -> str:
         """Return a warning that lists the slides and experiments that are missing from the
         recording.
 
@@ -222,8 +224,8 @@ class RecordedBackend:
             problems.append(f"the recording is {state}")
         elif self.recording.error:
             problems.append(self.recording.error)
-        if missing_slides:
-            problems.append(f"{missing_slides} of the deck's {shown} slides are missing")
+        if missing_slide_count:
+            problems.append(f"{missing_slide_count} of the deck's {shown} slides are missing")
         if count := len(names - set(self._records)):
             results_name = experiment_results_path(self.recording.path).name
             problems.append(
@@ -258,7 +260,7 @@ class RecordedBackend:
         ahead = (recorded for recorded in self._pending_actions if recorded.t >= self._t)
         return min(ahead, key=lambda recorded: recorded.t, default=None)
 
-    def _next_pause_us(self) -> int:
+    def _next_pause_time_us(self) -> int:
         """Return the time at which playback must pause next.
 
         This is the earliest of three times: the end of the current action, the start of the next
@@ -272,13 +274,13 @@ class RecordedBackend:
 
     @property
     def stands(self) -> AwaitedActionText | None:
-        if self._t < self._next_pause_us():
+        if self._t < self._next_pause_time_us():
             return None
         recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
     def _advance_playback(self, duration_us: int) -> None:
-        self._t = min(self._t + duration_us, self._next_pause_us())
+        self._t = min(self._t + duration_us, self._next_pause_time_us())
 
     def _sync_to_wall_clock(self) -> None:
         """Advance playback by the wall-clock time since the last call."""
@@ -365,7 +367,7 @@ class RecordedBackend:
         progress(recorded.label)
         self._current_action = recorded
         try:
-            while self._real and self._t < self._next_pause_us():
+            while self._real and self._t < self._next_pause_time_us():
                 await asyncio.sleep(TICK_S)
                 self._sync_to_wall_clock()
         finally:

@@ -24,22 +24,22 @@ FileVersions = dict[str, tuple[int, int, int] | None]
 class DeckReloader:
     """A watcher that reloads a performance's deck when the deck's files change.
 
-    `load` must return the deck or raise `DeckError`.
+    `load_deck` must return the deck or raise `DeckError`.
     """
 
     def __init__(
         self,
-        performance: RunningTalk,
-        load: Callable[[], Deck],
+        talk: RunningTalk,
+        load_deck: Callable[[], Deck],
         clock: Callable[[], float] = monotonic,
     ) -> None:
         self.on_reload: list[Callable[[], None]] = []
         """Callbacks that run after the performance has switched to a new version."""
-        self._performance = performance
-        self._load = load
+        self._performance = talk
+        self._load = load_deck
         self._clock = clock
         self._polled_s = clock()
-        deck = performance.deck
+        deck = talk.deck
         self._seen = _file_versions((deck.path, *deck.files))
         self._loaded: FileVersions = {}
         """The versions that were last read. This starts empty, so that the first poll finds an edit

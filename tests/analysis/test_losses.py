@@ -32,8 +32,8 @@ def stale(*operations: ClientOperation, siblings: bool = False) -> list[tuple[in
 
 def test_unwritten_final_value_is_reported_for_a_key_without_responses() -> None:
     asked = key_history(read(0, 0, key="mute"))
-    assert asked.unexplained_values(()) == []
-    assert [(each.key, each.value) for each in asked.unexplained_values(("x",))] == [("mute", "x")]
+    assert asked.find_phantom_values(()) == []
+    assert [(each.key, each.value) for each in asked.find_phantom_values(("x",))] == [("mute", "x")]
 
 
 # --- lost writes under last-write-wins ---------------------------------------------------------
@@ -178,7 +178,7 @@ def test_failed_read_is_not_checked() -> None:
 
 def test_unwritten_or_rejected_value_is_unexplained() -> None:
     made = key_history(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
-    assert [(n.value, n.code) for n in made.unexplained_values(("y",))] == [
+    assert [(n.value, n.code) for n in made.find_phantom_values(("y",))] == [
         ("a", "write-rejected"),
         ("x", "never-written"),
         ("y", "never-written"),
@@ -187,12 +187,12 @@ def test_unwritten_or_rejected_value_is_unexplained() -> None:
 
 def test_value_read_before_its_write_begins_is_unexplained() -> None:
     made = key_history(read(0, 10, "a"), write("a", 20, 30))
-    assert [n.code for n in made.unexplained_values(None)] == ["written-later"]
+    assert [n.code for n in made.find_phantom_values(None)] == ["written-later"]
 
 
 def test_incomplete_history_reports_no_anomalies_for_unknown_values() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
-    assert not key_history(*ops, complete=False).unexplained_values(("older",))
+    assert not key_history(*ops, complete=False).find_phantom_values(("older",))
     assert not key_history(*ops, complete=False).find_stale_reads()
     assert not key_history(*ops, complete=False).find_lost_writes(("older",))
     assert key_history(*ops).find_stale_reads()
@@ -295,7 +295,7 @@ def test_wording_of_unexplained_values() -> None:
     history = key_history(
         refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50)
     )
-    assert {value.code: value.why for value in history.unexplained_values(None)} == {
+    assert {value.code: value.why for value in history.find_phantom_values(None)} == {
         "write-rejected": "its write was rejected",
         "written-later": "its write began later",
         "never-written": "no client wrote it",

@@ -13,7 +13,7 @@ from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.masters import (
     MasterHistory,
     MasterSpan,
-    dual_master_us,
+    split_brain_duration_us,
     terms_with_several_masters,
 )
 from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_replica_moves
@@ -65,11 +65,19 @@ def test_buckets_are_bounded_and_the_totals_are_not() -> None:
     running = AvailabilityTracker(0, 10, buckets_max=3)
     for op in story(*(write("a", at, at + 1) for at in (5, 15, 25, 35, 36, 95, 96))):
         running.record_operation(op)
-        assert len(running.buckets()) <= 3
-    assert [(b.began, b.ok) for b in running.buckets()] == [(70, 0), (80, 0), (90, 2)]
+        assert len(running.counts_per_time_bucket()) <= 3
+    assert [(b.began, b.ok) for b in running.counts_per_time_bucket()] == [
+        (70, 0),
+        (80, 0),
+        (90, 2),
+    ]
     running.record_operation(story(write("a", 12, 97))[0])
     running.record_operation(story(write("a", 10_004, 10_005))[0])
-    assert [(b.began, b.ok) for b in running.buckets()] == [(9_980, 0), (9_990, 0), (10_000, 1)]
+    assert [(b.began, b.ok) for b in running.counts_per_time_bucket()] == [
+        (9_980, 0),
+        (9_990, 0),
+        (10_000, 1),
+    ]
     assert running.total.ok == 9
 
 
@@ -135,16 +143,16 @@ def test_live_outage_grows_while_a_request_is_pending() -> None:
 
 def test_dual_master_time_counts_only_overlapping_terms() -> None:
     reigns = [MasterSpan(N1, 0, 0, 100), MasterSpan(N2, 0, 60, 140), MasterSpan(N3, 0, 130)]
-    assert dual_master_us(reigns, 150) == 40 + 10
+    assert split_brain_duration_us(reigns, 150) == 40 + 10
 
 
 def test_three_masters_at_once_are_not_counted_twice() -> None:
     reigns = [MasterSpan(n, 0, 10, 20) for n in (N1, N2, N3)]
-    assert dual_master_us(reigns, 99) == 10
+    assert split_brain_duration_us(reigns, 99) == 10
 
 
 def test_overlapping_terms_of_one_node_count_as_one_master() -> None:
-    assert dual_master_us([MasterSpan(N1, 1, 0, 50), MasterSpan(N1, 2, 40, 90)], 99) == 0
+    assert split_brain_duration_us([MasterSpan(N1, 1, 0, 50), MasterSpan(N1, 2, 40, 90)], 99) == 0
 
 
 def test_term_with_two_masters_is_reported_even_without_overlap() -> None:
@@ -187,7 +195,7 @@ def test_paused_master_does_not_count_until_it_resumes() -> None:
         MasterSpan(N2, 2, 150),
         MasterSpan(N1, 1, 200, 250),
     )
-    assert dual_master_us(masters.spans, 400) == 50
+    assert split_brain_duration_us(masters.spans, 400) == 50
 
 
 def test_restarted_master_needs_a_new_term_unless_it_is_the_fixed_master() -> None:
@@ -253,7 +261,7 @@ def test_incremental_and_batch_measurements_agree() -> None:
     for op in (d for d in operations if not d.ended):
         running.record_operation(op)
     assert running.total == whole.total
-    assert running.buckets() == whole.buckets
+    assert running.counts_per_time_bucket() == whole.buckets
     assert running.longest_outage(whole.until) == whole.longest_outage
 
 

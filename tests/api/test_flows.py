@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.effects import KnownFlows, Response
-from cluster.inputs import FlowCommand, FlowQuery, FlowStop, Request
+from cluster.effects import KnownPipelines, Response
+from cluster.inputs import PipelinesQuery, Request, StartPipelineCommand, StopPipelineCommand
 from cluster.messages import Refusal
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowEntry, FlowSpec, StageRow, StageSpec
@@ -44,22 +44,22 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, Any]:
 async def test_post_declares_a_pipeline() -> None:
     node = FakeNode()
     assert await ask(node, None, http("POST", "/flows", BODY)) == (200, {"done": True})
-    assert node.asked == [FlowCommand(SPEC)]
+    assert node.asked == [StartPipelineCommand(SPEC)]
 
 
 async def test_delete_stops_a_pipeline() -> None:
     node = FakeNode()
     assert await ask(node, None, http("DELETE", "/flows/quiz")) == (200, {"done": True})
-    assert node.asked == [FlowStop("quiz")]
+    assert node.asked == [StopPipelineCommand("quiz")]
 
 
 async def test_get_lists_pipelines_and_local_stages() -> None:
     node = FakeNode()
     row = StageRow("answers", 0, "producer", 3, 5, 64, 10, 7, 1, 0, waiting=2)
-    roll = KnownFlows((FlowEntry(SPEC, 17, N2, stopped=False),), (("quiz", row),))
+    roll = KnownPipelines((FlowEntry(SPEC, 17, N2, stopped=False),), (("quiz", row),))
     status, content = await ask(node, roll, http("GET", "/flows"))
     assert status == 200
-    assert node.asked == [FlowQuery()]
+    assert node.asked == [PipelinesQuery()]
     (flow,) = content["flows"]
     assert (flow["name"], flow["way"], flow["by"], flow["stopped"]) == ("quiz", "shed", "n2", False)
     assert (flow["max_demand"], flow["min_demand"]) == (1_000, 500)

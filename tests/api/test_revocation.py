@@ -70,7 +70,7 @@ async def test_reducing_a_scope_ends_a_feed_that_needs_it(token_file: Path) -> N
 
     request = HttpRequest("GET", "/", "", bearer(REVOKED))
     feed = asyncio.ensure_future(
-        AccessTokens(token_file).close_stream_when_revoked(endless, request, "write")(send)
+        AccessTokens(token_file).wrap_with_revocation_check(endless, request, "write")(send)
     )
     await opened.wait()
     rewrite(token_file, f"read {REVOKED}\n")

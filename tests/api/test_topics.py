@@ -14,8 +14,8 @@ import pytest
 
 from cluster.api import routes_streams as topics_module
 from cluster.api.http import HttpRequest
-from cluster.effects import Response, ScatterResult, TopicHistory
-from cluster.inputs import PublishCommand, Request, ScatterCommand
+from cluster.effects import PerSubscriberPublishResult, Response, TopicHistory
+from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, Request
 from cluster.messages import BroadcastItem, Refusal
 from cluster.values.members import Address, NodeId
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
@@ -198,8 +198,10 @@ async def test_publish_returns_its_result() -> None:
         match request:
             case PublishCommand(topic, payload):
                 return BroadcastItem(topic, N1, 1, 7, payload)
-            case ScatterCommand():
-                return ScatterResult({N1: 60, NodeId("n2"): 60, NodeId("n3"): 5}, (NodeId("n4"),))
+            case PublishPerSubscriberCommand():
+                return PerSubscriberPublishResult(
+                    {N1: 60, NodeId("n2"): 60, NodeId("n3"): 5}, (NodeId("n4"),)
+                )
             case _:
                 return Refusal(400, "no", "nothing else was asked")
 
@@ -218,7 +220,10 @@ async def test_publish_returns_its_result() -> None:
                 "silent": ["n4"],
             },
         )
-    assert node.asked == [PublishCommand("a b", b"\xff\x00"), ScatterCommand("a", b"x")]
+    assert node.asked == [
+        PublishCommand("a b", b"\xff\x00"),
+        PublishPerSubscriberCommand("a", b"x"),
+    ]
 
 
 @pytest.mark.parametrize(

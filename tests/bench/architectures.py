@@ -20,7 +20,7 @@ from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,
-    expectation_job,
+    make_job_for_expectation,
 )
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.compare.simulated import FUNCTION, ComparisonJob
@@ -40,7 +40,9 @@ def sweep(
     began = time.monotonic()
     short: dict[int, list[str]] = {}
     lost = stale = unlike = done = 0
-    for played, row in pool.run_all([expectation_job(expectation, seed) for seed in seeds]):
+    for played, row in pool.run_all(
+        [make_job_for_expectation(expectation, seed) for seed in seeds]
+    ):
         done += 1
         lost += row.measures.lost_count
         stale += row.measures.stale_count

@@ -31,7 +31,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, SECOND
 from cluster.encryption import Keyring, SocketAddress
 from cluster.facts import DropReason
-from cluster.inputs import Received, Rejected
+from cluster.inputs import PacketReceived, PacketRejected
 from cluster.messages import (
     ClientCall,
     Compound,
@@ -44,7 +44,7 @@ from cluster.messages import (
 from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.sent_bytes import COMPOUNDED
-from cluster.sim.clients.keys import KeyLog
+from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.invariants.base import InvariantContext
 from cluster.sim.invariants.nodes import QueueLimitInvariant
 from cluster.sim.simulator import START, World
@@ -192,12 +192,14 @@ class Fuzz:
 
     def _begin(self) -> None:
         self._world = formed(next(self._seeds))
-        judged = InvariantContext(self._world, KeyLog(), NoDiskLost(), DEMO.data.write_quorum)
+        judged = InvariantContext(
+            self._world, KeyOperationLog(), NoDiskLost(), DEMO.data.write_quorum
+        )
         self._queues = QueueLimitInvariant(judged)
 
     # --- callbacks of the handler-------------------------------------------------------------------
 
-    def arrived(self, packets: list[Received]) -> None:
+    def arrived(self, packets: list[PacketReceived]) -> None:
         (event,) = packets
         self.said["taken"] += 1
         name = self._rng.choice(NAMES)
@@ -212,7 +214,7 @@ class Fuzz:
         self.said[reason] += 1
         host = self._world.host("n1")
         if host.node is not None:
-            self._world._deliver_input(host, Rejected(reason, peer, detail))
+            self._world._deliver_input(host, PacketRejected(reason, peer, detail))
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
         pass

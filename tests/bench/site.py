@@ -26,7 +26,7 @@ from time import monotonic
 from typing import Any
 
 from talk.site.output import write_site
-from talk.site.vendor import fetch_package, read_pins
+from talk.site.vendor import fetch_package, read_pinned_packages
 from tests.bench.figures import figure
 from tests.chromium import Browser, Page, chromium
 from tests.talk.site.hosting import (
@@ -94,7 +94,7 @@ async def start_s(site: Path, served: list[Path]) -> float:
 async def measure_start(site: Path, rounds: int) -> bool:
     ours, bare, served = list[float](), list[float](), list[Path]()
     with TemporaryDirectory() as directory:
-        pyodide = next(pin for pin in read_pins() if pin.name == "pyodide")
+        pyodide = next(pin for pin in read_pinned_packages() if pin.name == "pyodide")
         write_site(Path(directory), fetch_package(pyodide, print) | BARE)
         for _ in range(rounds):
             bare.append(await start_s(Path(directory), []))

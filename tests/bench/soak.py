@@ -43,10 +43,10 @@ from cluster.api.client import KeyRequest, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.encryption import Keyring
-from cluster.experiments.compare.real import SLACK_S, ProcessNodes
+from cluster.experiments.compare.real import SLACK_S, RealNodesAdapter
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
-from cluster.sim.clients.keys import KeyOperation, MixedClients, live_values
+from cluster.sim.clients.keys import KeyOperation, MixedWorkloadClients, live_values
 from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
 from cluster.sim.invariants.durability import WriteSurvivalInvariant
@@ -222,7 +222,7 @@ def _fill(path: Path) -> None:
                 pass  # The disk has no space for a block of this size.
 
 
-class HostNodes(ProcessNodes):
+class HostNodes(RealNodesAdapter):
     """An adapter that lets the simulator's clients use the real nodes."""
 
     def __init__(self, cluster: SupervisedCluster, seed: int, keyring: Keyring | None) -> None:
@@ -267,7 +267,7 @@ class Judges:
     is recorded.
     """
 
-    def __init__(self, clients: MixedClients) -> None:
+    def __init__(self, clients: MixedWorkloadClients) -> None:
         self._log = clients.history
         # An empty simulation is enough, because these invariants don't access the nodes.
         idle = World(0, DEMO)
@@ -344,7 +344,7 @@ async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
         sets=max(10, int(lasting_s * KEYS_PER_S / 5)),
     )
     nodes = HostNodes(cluster, seed, loopback.keyring if loopback else None)
-    clients = MixedClients(nodes, options, cluster.names)
+    clients = MixedWorkloadClients(nodes, options, cluster.names)
     judges = Judges(clients)
     done: Counter[str] = Counter()
     async with cluster, asyncio.TaskGroup() as background:
@@ -389,7 +389,7 @@ async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
 
 
 def print_summary(
-    clients: MixedClients,
+    clients: MixedWorkloadClients,
     judges: Judges,
     final: dict[str, tuple[str, ...]],
     ended: list[str],

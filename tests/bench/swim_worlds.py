@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
 from cluster.facts import Fact, MemberChanged, PulseReported, SuspicionRaised
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import Gossip, Packet
 from cluster.node import Node
 from cluster.sim.simulator import START, World
@@ -124,7 +124,7 @@ def _accuse(world: World, subject: NodeId) -> None:
         (claim,),
         accused.identity.cluster_id,
     )
-    accused.handle(Received(packet, Address("10.9.9.9:7000"), 100), world.now)
+    accused.handle(PacketReceived(packet, Address("10.9.9.9:7000"), 100), world.now)
 
 
 # --- SWIM: detection time and load -----------------------------------------------------------------

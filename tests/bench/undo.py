@@ -26,7 +26,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 BUDGET_S = 0.5
 STEPS = "put n2 cat new; deliver; fire n2; get n3 cat; kill n1; fire client; get n2 cat; deliver"
@@ -46,7 +46,7 @@ def undo_times(architecture: ArchitectureName, nodes: int, seconds: int) -> list
         encoded = msgspec.msgpack.encode(session.handle_command(StepCommand("back")))
         state = msgspec.msgpack.decode(encoded, type=SimResponse).stepping
         assert state is not None
-        paint_screen("flow", Scene(view, view.at, stepping=StepView(state)), 120, 36)
+        paint_screen("flow", Scene(view, view.at, stepping=StepModeView(state)), 120, 36)
         times.append(perf_counter() - began)
     return times
 

@@ -10,7 +10,7 @@ from unittest.mock import patch
 import msgspec
 
 import masterless
-from cluster.api.routes_rooms import describe_rooms
+from cluster.api.routes_rooms import room_list_to_json
 from cluster.effects import ClusterRooms
 from cluster.facts import Fact
 from cluster.inputs import SnapshotQuery
@@ -41,13 +41,13 @@ def place(
 
 
 def rooms_report(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
-    return build_rooms_report(describe_rooms(ClusterRooms(places, silent)))
+    return build_rooms_report(room_list_to_json(ClusterRooms(places, silent)))
 
 
 def missing(
     *places: Place, dead: tuple[NodeId, ...], removed: tuple[NodeId, ...] = ()
 ) -> RoomsReport:
-    return build_rooms_report(describe_rooms(ClusterRooms(places, (), dead, removed)))
+    return build_rooms_report(room_list_to_json(ClusterRooms(places, (), dead, removed)))
 
 
 def called(*words: str) -> argparse.Namespace:

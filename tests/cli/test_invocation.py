@@ -332,7 +332,7 @@ def test_slow_command_prints_the_awaited_address_on_a_terminal(
     monkeypatch.setattr(http_requests, "SHORT_TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         where = f"127.0.0.1:{deaf.getsockname()[1]}"
-        with http_requests.notify_if_slow(where), pytest.raises(CommandError):
+        with http_requests.print_notice_if_slow(where), pytest.raises(CommandError):
             send_request(where, "GET", "/rooms", timeout_s=0.3)
         assert capsys.readouterr().err.count(where) == 1
         with pytest.raises(CommandError):

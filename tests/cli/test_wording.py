@@ -13,7 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.api.routes_rooms import describe_rooms
+from cluster.api.routes_rooms import room_list_to_json
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
 from cluster.lab.demo import StartedNode, _format_ready_line
@@ -42,7 +42,7 @@ from tests.tui.story import (
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
-from tui.cli.text.flow import PipelineWatch, merge_pipeline_reports
+from tui.cli.text.flow import PipelineMonitor, merge_pipeline_reports
 from tui.cli.text.incidents import build_incidents_document, incidents_text
 from tui.cli.text.kv import KvResponse, kv_stderr_lines
 from tui.cli.text.partitions import (
@@ -55,7 +55,7 @@ from tui.cli.text.partitions import (
 from tui.cli.text.rooms import explain_missing_rooms, rooms_text
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
-from tui.status.health.restarts import restart_wait_reason
+from tui.status.health.restarts import reason_to_delay_restart
 from tui.view.model import NodeView
 
 pytestmark = pytest.mark.wording
@@ -71,7 +71,7 @@ def blocked_room() -> list[str]:
 
 
 def nodes_without_rooms() -> list[str]:
-    roll = describe_rooms(ClusterRooms((place("a"),), (), (N3,), (), (N1, N2)))
+    roll = room_list_to_json(ClusterRooms((place("a"),), (), (N3,), (), (N1, N2)))
     return [explain_missing_rooms(roll, "n99"), explain_missing_rooms(roll, "n3")]
 
 
@@ -82,7 +82,7 @@ def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100),
         "n3": last_stage,
     }
-    return PipelineWatch().record_and_format(merge_pipeline_reports(replies), 1_000_000)
+    return PipelineMonitor().record_and_format(merge_pipeline_reports(replies), 1_000_000)
 
 
 def ended_flow() -> list[str]:
@@ -92,7 +92,7 @@ def ended_flow() -> list[str]:
         "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),
         "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
     }
-    return PipelineWatch().record_and_format(merge_pipeline_reports(replies), 1)
+    return PipelineMonitor().record_and_format(merge_pipeline_reports(replies), 1)
 
 
 def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
@@ -104,7 +104,7 @@ def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
 def restart_wait() -> list[str]:
     view = view_at(QUIET)
     nodes = {**view.nodes, N1: replace(view.nodes[N1], filling=7)}
-    return [restart_wait_reason(replace(view, nodes=nodes), QUIET)]
+    return [reason_to_delay_restart(replace(view, nodes=nodes), QUIET)]
 
 
 def write_notes(verb: str, siblings: int) -> list[str]:
@@ -211,7 +211,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["quiz  shed: load shedding  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
     "flow-none": (
-        lambda: PipelineWatch().record_and_format(merge_pipeline_reports({}), 1),
+        lambda: PipelineMonitor().record_and_format(merge_pipeline_reports({}), 1),
         ["No pipelines are running."],
     ),
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),

@@ -22,7 +22,7 @@ from cluster.compat.restore import ROWS
 from cluster.compat.signatures import OldSignature
 from cluster.compat.tables import MOVED
 from cluster.config import DEMO, ArchitectureConfig
-from cluster.inputs import Received, Requested
+from cluster.inputs import PacketReceived, RequestReceived
 from cluster.sim.workers import SERVE
 from cluster.values import crdt
 from cluster.values.findings import Finding
@@ -123,11 +123,11 @@ def test_method_accepts_its_old_and_its_current_arguments() -> None:
     driver._busy, driver._inbox, driver._pending_requests = True, events, {}
     driver.halted = SimpleNamespace(done=lambda: False)
     driver.arrived("packet", "source", 3)
-    driver.arrived([Received("packet", "source", 4)])
+    driver.arrived([PacketReceived("packet", "source", 4)])
     driver.ask(7, "request", None)
     driver.feed(event="event")
-    received = [Received("packet", "source", size) for size in (3, 4)]
-    assert events == [*received, Requested(7, "request"), "event"]
+    received = [PacketReceived("packet", "source", size) for size in (3, 4)]
+    assert events == [*received, RequestReceived(7, "request"), "event"]
     assert old("tui.driving.sieve:keeps")(sieve="a", text="cat")
 
 

@@ -40,7 +40,7 @@ from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
 from tui.sources.simulated_keys import build_key_replicas, with_result
-from tui.view.key_inspection import Inspection
+from tui.view.key_inspection import KeyInspection
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView, Simulated
 
@@ -95,10 +95,12 @@ class Tutorial:
         assert self._operation.outcome == "ok"
         return describe_operation(self._operation)
 
-    def inspect(self, key: str) -> Inspection:
+    def inspect(self, key: str) -> KeyInspection:
         nodes = tuple(self.view.nodes)
         stored = self._send(ReplicaQuery(key.encode(), nodes)).stored
-        return Inspection(key, copies=build_key_replicas(nodes, stored, self.now), offered=(key,))
+        return KeyInspection(
+            key, copies=build_key_replicas(nodes, stored, self.now), offered=(key,)
+        )
 
     def scene(self, selected: NodeId | None = None) -> Scene:
         begin, marks = self._timeline.begin_us, tuple(self._timeline.marks)

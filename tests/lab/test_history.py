@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.analysis.availability import Outage
 from cluster.analysis.linearizability.check import check_linearizable
 from cluster.analysis.measures import compute_run_metrics
-from cluster.lab.quiz_load import LoadHistory
+from cluster.lab.quiz_load import WorkloadHistory
 from tests.lab.test_workload import Board, new_workload, until
 
 
@@ -95,7 +95,7 @@ async def test_totals_are_counted_without_keeping_operations_by_default() -> Non
 
 
 def test_evicting_old_operations_causes_no_false_violations() -> None:
-    log = LoadHistory(0, operations_max=2)
+    log = WorkloadHistory(0, operations_max=2)
     for at, value in ((10, b"a"), (20, b"b"), (30, b"c")):
         log.end(log.begin_operation("write", "k", at, value), "ok", at + 5)
     log.end(log.begin_operation("read", "k", 40), "ok", 45, ("a",))
@@ -107,7 +107,7 @@ def test_evicting_old_operations_causes_no_false_violations() -> None:
 
 
 def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
-    log = LoadHistory(0, operations_max=10)
+    log = WorkloadHistory(0, operations_max=10)
     first = log.begin_operation("write", "k", 10, b"a")
     assert (first.outcome, first.ended) == ("maybe", 0)
     assert log.running.current_outage(90, log.oldest_pending_start()) == Outage(10, 90)

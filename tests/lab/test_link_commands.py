@@ -10,7 +10,7 @@ import pytest
 
 from cluster.lab import links
 from cluster.lab.lab_facts import LabError, LabFactEmitter
-from cluster.lab.links import LabLinks
+from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.values.members import Address, NodeId
@@ -31,7 +31,7 @@ class FakeNodes:
             node.http_address = Address(node.name)
             monkeypatch.setattr(node, "process", SimpleNamespace(paused=False))
         monkeypatch.setattr(links, "_fault", self._fault)
-        self.links = LabLinks(nodes, LabFactEmitter(lambda _fact: None), UndoStack())
+        self.links = LabNetworkFaults(nodes, LabFactEmitter(lambda _fact: None), UndoStack())
 
     async def _fault(self, window: str, kind: str, peers: list[str]) -> None:
         await asyncio.sleep(0)

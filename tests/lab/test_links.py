@@ -7,7 +7,13 @@ from pathlib import Path
 import pytest
 
 from cluster.lab.lab_facts import LabError, LabFactEmitter
-from cluster.lab.links import CUTS_MAX, LabLinks, LinkCut, LinkCuts, loss_fraction_per_endpoint
+from cluster.lab.links import (
+    CUTS_MAX,
+    LabNetworkFaults,
+    LinkCut,
+    LinkCuts,
+    loss_fraction_per_endpoint,
+)
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.values.faults import LOST_PERCENT_MAX
@@ -65,7 +71,7 @@ def test_loss_at_both_ends_adds_up_to_the_requested_percentage(percent: int) -> 
 
 
 async def test_heal_on_lossy_links_names_the_command_that_ends_the_loss(tmp_path: Path) -> None:
-    links = LabLinks(LabNodes(tmp_path), LabFactEmitter(lambda _fact: None), UndoStack())
+    links = LabNetworkFaults(LabNodes(tmp_path), LabFactEmitter(lambda _fact: None), UndoStack())
     with raises_kind(LabError, "not-cut"):
         await links.heal()
     await links.set_packet_loss(20)

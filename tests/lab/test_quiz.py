@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from cluster.lab.ledger import AnswerLedger, LostWriteReport
+from cluster.lab.ledger import AckedWriteLedger, LostWriteReport
 from cluster.lab.quiz_load import QuizAnswerGenerator
 
 
@@ -24,17 +24,17 @@ def test_keys_repeat_only_after_the_key_limit() -> None:
 
 
 def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() -> None:
-    ledger = AnswerLedger()
+    ledger = AckedWriteLedger()
     ledger.record_attempt("k", b"A")
     ledger.record_acknowledged("k", b"A")
-    assert ledger.acceptable_values("k") == {b"A"}
+    assert ledger.valid_read_values("k") == {b"A"}
     ledger.record_attempt("k", b"B")
-    assert ledger.acceptable_values("k") == {b"A", b"B"}
+    assert ledger.valid_read_values("k") == {b"A", b"B"}
     ledger.record_attempt("k", b"C")
     ledger.record_acknowledged("k", b"C")
-    assert ledger.acceptable_values("k") == {b"B", b"C"}
+    assert ledger.valid_read_values("k") == {b"B", b"C"}
     ledger.record_rejected("k", b"B")
-    assert ledger.acceptable_values("k") == {b"C"}
+    assert ledger.valid_read_values("k") == {b"C"}
     assert ledger.keys() == ["k"]
 
 

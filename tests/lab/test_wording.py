@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.cluster_file import architecture_config, load_or_save_architecture
+from cluster.lab.cluster_file import load_or_save_architecture, make_architecture_config
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.ledger import LostWriteReport
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, _start_failure_message
@@ -28,8 +28,8 @@ async def rejection(action: Awaitable[object]) -> str:
 
 
 async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    load_or_save_architecture(tmp_path, architecture_config("failover", (N1, N2)))
-    other = architecture_config("masterless", (N1, N2))
+    load_or_save_architecture(tmp_path, make_architecture_config("failover", (N1, N2)))
+    other = make_architecture_config("masterless", (N1, N2))
     lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFactEmitter(lambda _fact: None))
     lab.nodes.create_node().starting = True
     lab.nodes.create_node()

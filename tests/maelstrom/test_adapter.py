@@ -10,7 +10,7 @@ import pytest
 
 from cluster.config import MS, SECOND
 from cluster.runtime.maelstrom.adapter import MaelstromAdapter, Workload
-from cluster.runtime.maelstrom.protocol import Code
+from cluster.runtime.maelstrom.protocol import MaelstromErrorCode
 
 NOW = 1_000_000_000 * SECOND
 
@@ -172,5 +172,8 @@ def test_late_reply_is_not_handled_as_a_request() -> None:
 
 
 def test_only_timeout_and_crash_errors_are_indefinite() -> None:
-    assert [code for code in Code if not code.is_definite_failure] == [Code.TIMEOUT, Code.CRASH]
-    assert {int(code) for code in Code} == {0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30}
+    assert [code for code in MaelstromErrorCode if not code.is_definite_failure] == [
+        MaelstromErrorCode.TIMEOUT,
+        MaelstromErrorCode.CRASH,
+    ]
+    assert {int(code) for code in MaelstromErrorCode} == {0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30}

@@ -91,7 +91,7 @@ class Mastered:
         """Return the records on a node's disk."""
         disk = self.world.host(name).disk
         found: dict[bytes, str] = {}
-        for partition, key in disk.record_keys():
+        for partition, key in disk.partition_key_pairs():
             record = disk.record(partition, key)
             if record is not None:
                 found[key] = repr(record.versions)

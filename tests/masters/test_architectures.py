@@ -424,7 +424,7 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
     for number in range(6):
         assert cluster.put("n2", f"k{number}", "v") == "ok"
     disk = cluster.world.host(name).disk
-    for partition, key in disk.record_keys():
+    for partition, key in disk.partition_key_pairs():
         disk.try_corrupt_record(partition, key)
     answers = [cluster.get("n4", f"k{number}") for number in range(6)]
     assert set(answers) <= {"v", "!no master", "!not the master", "!no answer"}

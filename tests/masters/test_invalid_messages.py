@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from cluster.config import ArchitectureName
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import (
     Accept,
     Accepted,
@@ -99,7 +99,7 @@ class Junk:
 
 def give(world: World, name: str, packet: Packet) -> None:
     host = world.host(name)
-    world._deliver_input(host, Received(packet, host.address, 100))
+    world._deliver_input(host, PacketReceived(packet, host.address, 100))
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, Config
 from cluster.effects import Effect, Emit, Send
-from cluster.inputs import Booted, Received, TimerFired
+from cluster.inputs import Booted, PacketReceived, TimerFired
 from cluster.messages import Ack, Gossip, Nack, Packet, Ping, PingReq, PushPull
 from cluster.node import Node
 from cluster.sim.disk import Disk
@@ -63,7 +63,7 @@ class Lone:
     def hear(self, heard: Packet) -> list[Effect]:
         source = Address(f"10.0.0.{heard.sender[1:]}:7000")
         heard = replace(heard, identity=self.node.identity.cluster_id)
-        return self.node.handle(Received(heard, source, 100), self.now)
+        return self.node.handle(PacketReceived(heard, source, 100), self.now)
 
     def fire(self, *timer: str, late_us: int = 0) -> list[Effect]:
         return self.node.handle(TimerFired(timer, self.now - late_us), self.now)

@@ -14,7 +14,7 @@ import cluster.node
 from cluster.config import DEMO, SECOND
 from cluster.effects import Halt, Records, Send
 from cluster.facts import Fact, MessageDropped
-from cluster.inputs import Booted, JoinCommand, Received
+from cluster.inputs import Booted, JoinCommand, PacketReceived
 from cluster.membership.identity import SAVED_IDENTITY, ClusterIdentity
 from cluster.messages import Gossip, Packet, Ping, PushPull
 from cluster.sim.disk import Disk
@@ -31,7 +31,7 @@ class ReleaseWithoutIdentities(ClusterIdentity):
     def load_or_create(self, event: Booted, records: Records) -> None:
         pass
 
-    def accepts(self, packet: Packet) -> bool:
+    def accepts_other_cluster_id(self, packet: Packet) -> bool:
         return True
 
 
@@ -233,7 +233,7 @@ def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
         (), "1fresh-4",
     )  # fmt: skip
     place = Address("10.0.0.4:7000")
-    effects = member.node.handle(Received(asks, place, 100), member.now)
+    effects = member.node.handle(PacketReceived(asks, place, 100), member.now)
     assert NodeId("n4") not in member.node.members.claims
     (answer,) = (e.packet for e in effects if isinstance(e, Send) and e.address == place)
 
@@ -242,7 +242,7 @@ def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
     joiner = cluster.node.Node(NodeId("n4"), EPOCH, *at, config, Disk(), Random(1))
     joiner.handle(Booted((Address("10.0.0.1:7000"),), 1, "4", joins=True), member.now)
     identity = joiner.identity.cluster_id
-    effects = joiner.handle(Received(answer, Address("10.0.0.1:7000"), 100), member.now)
+    effects = joiner.handle(PacketReceived(answer, Address("10.0.0.1:7000"), 100), member.now)
     (halt,) = (e for e in effects if isinstance(e, Halt))
     assert halt.failed
     assert halt.kind == "partitions-differ"

@@ -37,7 +37,7 @@ def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> N
         gone = (MemberState.DEAD, MemberState.REMOVED)
         assert roster.dead_members() == tuple(n for n in others if held[n].state in gone)
         assert roster.ring_members() == tuple(n for n in sorted(held) if held[n].on_ring)
-        assert roster.all_claims() == tuple(held[n] for n in sorted(held))
+        assert roster.all_records() == tuple(held[n] for n in sorted(held))
 
 
 @given(st.lists(claims, max_size=20), st.lists(claims, max_size=20))
@@ -49,8 +49,8 @@ def test_digests_are_equal_exactly_when_the_tables_are_equal(
         one.put(change)
     for change in b + a:
         two.put(change)
-    same = [c.precedence_key for c in one.all_claims()] == [
-        c.precedence_key for c in two.all_claims()
+    same = [c.precedence_key for c in one.all_records()] == [
+        c.precedence_key for c in two.all_records()
     ]
     assert (one.digest() == two.digest()) is (same and len(one.claims) == len(two.claims))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.effects import Reply
 from cluster.facts import Fact, SnapshotTaken
-from cluster.inputs import Rejected, Requested, RequestId, SnapshotQuery
+from cluster.inputs import PacketRejected, RequestId, RequestReceived, SnapshotQuery
 from tests.membership.lone_node import Lone
 
 
@@ -14,8 +14,8 @@ def test_snapshot_lists_peers_with_another_secret_but_not_corrupt_packets() -> N
         ("10.0.0.2:7000", "knows another secret than this node"),
         ("10.0.0.3:7000", "sent what does not open under our secret"),
     ):
-        lone.node.handle(Rejected("secret", peer, detail), lone.now)
-    effects = lone.node.handle(Requested(RequestId(1), SnapshotQuery()), lone.now)
+        lone.node.handle(PacketRejected("secret", peer, detail), lone.now)
+    effects = lone.node.handle(RequestReceived(RequestId(1), SnapshotQuery()), lone.now)
     (reported,) = [effect.response for effect in effects if isinstance(effect, Reply)]
     assert isinstance(reported, Fact)
     assert isinstance(reported.payload, SnapshotTaken)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, LAN, MS, SECOND, Config
 from cluster.effects import Send
 from cluster.facts import MemberFlapped
-from cluster.inputs import Booted, JoinCommand, NamesChanged, Requested, RequestId
+from cluster.inputs import Booted, DnsChanged, JoinCommand, RequestId, RequestReceived
 from cluster.messages import Gossip, PushPull
 from cluster.node import Node, SavedState
 from cluster.sim.disk import Disk
@@ -67,7 +67,7 @@ def test_member_that_left_is_not_retried() -> None:
 def test_unreached_seed_is_retried_indefinitely() -> None:
     one = Lone("n2")
     seed = Address("10.0.0.9:7000")
-    one.node.handle(Requested(RequestId(1), JoinCommand(seed)), one.now)
+    one.node.handle(RequestReceived(RequestId(1), JoinCommand(seed)), one.now)
     made = tries(one, 100)
     assert {address for _, address in made} == {seed}
     assert made[-1][0] > one.now - SWIM.reconnect_max_us - SWIM.reconnect_period_us
@@ -199,7 +199,7 @@ def test_return_after_a_graceful_leave_is_not_a_flap() -> None:
 def test_seed_counts_as_reached_even_if_the_member_advertises_another_address() -> None:
     one = Lone("n2")
     service = Address("10.9.9.9:7000")
-    effects = one.node.handle(NamesChanged((service,), *own_addresses(one)), one.now)
+    effects = one.node.handle(DnsChanged((service,), *own_addresses(one)), one.now)
     (asked,) = [e.packet.body for e in effects if isinstance(e, Send) and e.address == service]
     assert isinstance(asked, PushPull)
     assert asked.at == service
@@ -212,14 +212,14 @@ def test_former_addresses_of_a_hostname_are_not_retried() -> None:
     one = Lone("n2")
     old, new = Address("10.9.9.1:7000"), Address("10.9.9.2:7000")
     for seed in (old, new):
-        one.node.handle(NamesChanged((seed,), *own_addresses(one)), one.now)
+        one.node.handle(DnsChanged((seed,), *own_addresses(one)), one.now)
     one.now += SWIM.reconnect_max_us
     assert {s.address for s in one.fire("reconnect") if isinstance(s, Send)} == {new}
 
 
 def test_changed_address_is_gossiped_and_accepted() -> None:
     one, moved = Lone("n2"), Address("10.9.9.9:7000")
-    one.node.handle(NamesChanged((), moved, one.belief("n1").http_address), one.now)
+    one.node.handle(DnsChanged((), moved, one.belief("n1").http_address), one.now)
     reported = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]
     assert [c.gossip for c in reported if c.name == "n1"] == [moved]
     one.hear(packet("n2", Gossip(), replace(claim("n2", incarnation=1), gossip=moved)))

@@ -16,7 +16,7 @@ from cluster.facts import (
     SuspicionRaised,
     SuspicionRefuted,
 )
-from cluster.inputs import JoinCommand, LeaveCommand, LinkClosed, Requested, RequestId
+from cluster.inputs import JoinCommand, LeaveCommand, LinkClosed, RequestId, RequestReceived
 from cluster.messages import Ack, Gossip, Ping, PingReq, PushPull
 from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, facts, packet, sends
@@ -315,8 +315,8 @@ def test_a_partition_of_any_length_heals() -> None:
 
 def test_leaving_node_answers_each_leave_request_once() -> None:
     one = Lone("n2")
-    one.node.handle(Requested(RequestId(9), LeaveCommand()), one.now)
-    one.node.handle(Requested(RequestId(10), LeaveCommand()), one.now)
+    one.node.handle(RequestReceived(RequestId(9), LeaveCommand()), one.now)
+    one.node.handle(RequestReceived(RequestId(10), LeaveCommand()), one.now)
     effects = one.fire("left")
     assert [e.id for e in effects if isinstance(e, Reply)] == [9, 10]
     assert [e.failed for e in effects if isinstance(e, Halt)] == [False]

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
 from cluster.experiments.compare.real import RealProcessComparison
-from cluster.experiments.compare.results import ArchitectureResult, result_violations
+from cluster.experiments.compare.results import ArchitectureResult, safety_violations
 from cluster.experiments.compare.schedules import plan_fault_schedule
 from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.lab.lab_facts import LabError
@@ -58,7 +58,7 @@ async def test_partition_loses_no_writes_and_blocks_the_minority_only_under_majo
     architecture: ArchitectureName,
 ) -> None:
     found = await row(ComparisonJob("split-2-3", 1, architecture))
-    assert result_violations(found) == []
+    assert safety_violations(found) == []
     mute = [each.node for each in found.asked if not each.ok]
     assert len(mute) == (2 if architecture == "majority" else 0)
 

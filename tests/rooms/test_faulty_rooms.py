@@ -15,10 +15,10 @@ from cluster.json_depth import MESSAGE_DEPTH_MAX
 from cluster.messages import GetRequest, ReadResponse, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.execution import WorkerBehaviour, execute_in_process
 from cluster.rooms.json_room import (
+    CallbackTimeoutError,
     JsonBehaviour,
     JsonRoom,
     RoomContext,
-    TookTooLongError,
     UnknownMessageError,
     _decode_message,
 )
@@ -185,7 +185,7 @@ def test_an_oversized_state_is_rejected(keep: Durability, size: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("code", "limit"), [("1 / 0", CRASHES), (f"raise {TookTooLongError.__name__}", STALLS)]
+    ("code", "limit"), [("1 / 0", CRASHES), (f"raise {CallbackTimeoutError.__name__}", STALLS)]
 )
 def test_a_quarantine_outlives_its_node_and_ends_when_the_room_is_opened(
     code: str, limit: int

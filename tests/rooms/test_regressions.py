@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.inputs import DrainCommand, Received
+from cluster.inputs import DrainCommand, PacketReceived
 from cluster.messages import Packet, Refusal, ReplicaWrite, RoomAnswer, RoomAsk, RoomRequest
 from cluster.rooms.quiz_state import Quiz, QuizQuestion, encode_quiz, with_answer
 from cluster.values.members import NodeId
@@ -187,4 +187,4 @@ def bring(show: Show, room: str, token: Token, player: str) -> None:
     write = ReplicaWrite(-7, node.rooms.homes.partition_of_room(room), room_key(room), record)
     packet = Packet("masterless", other.name, other.epoch, 10**6, show.world.now, False, write)
     hosts = show.world.hosts
-    show.world.give(hosts[node.name], Received(packet, hosts[other.name].address, 50))
+    show.world.give(hosts[node.name], PacketReceived(packet, hosts[other.name].address, 50))

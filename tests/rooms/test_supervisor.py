@@ -13,7 +13,7 @@ from cluster.rooms.supervisor import (
     CrashedRoomStates,
     Escalate,
     GiveUp,
-    InheritedState,
+    PreCrashState,
     Restart,
     Supervisor,
     SupervisorDecision,
@@ -162,7 +162,7 @@ def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
     crashed_states = CrashedRoomStates[str](CONFIG)
     assert crashed_states.take_state("room-7") is None
     assert crashed_states.try_store_state("room-7", FIRST, "state")
-    assert crashed_states.take_state("room-7") == InheritedState(FIRST, "state")
+    assert crashed_states.take_state("room-7") == PreCrashState(FIRST, "state")
     assert crashed_states.take_state("room-7") is None
 
 
@@ -171,7 +171,7 @@ def test_heir_rejects_state_from_an_earlier_process() -> None:
     assert crashed_states.try_store_state("room-7", SECOND_LIFE, "later")
     assert not crashed_states.try_store_state("room-7", FIRST, "earlier")
     assert crashed_states.try_store_state("room-7", SECOND_LIFE, "same process, crashed again")
-    assert crashed_states.take_state("room-7") == InheritedState(
+    assert crashed_states.take_state("room-7") == PreCrashState(
         SECOND_LIFE, "same process, crashed again"
     )
 

@@ -25,7 +25,7 @@ from cluster.rooms.json_room import (
     merge_json,
 )
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import PrintToLogStream, RoomFileError, load_rooms
 from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show, request
 from tests.rooms.room_files import INVALID_ROOM_FILES
@@ -264,7 +264,7 @@ def test_room_file_with_bom_and_crlf_is_loaded(tmp_path: Path) -> None:
 
 def test_room_output_is_logged_line_by_line(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO", "masterless"):
-        print("one", 2, "\nand", end=" three\nfou", file=LoggedOutput())
+        print("one", 2, "\nand", end=" three\nfou", file=PrintToLogStream())
     assert [line.partition(": ")[2] for line in caplog.messages] == ["one 2 ", "and three"]
 
 

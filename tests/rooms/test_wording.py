@@ -12,10 +12,10 @@ import pytest
 
 from cluster.messages import Refusal, RoomRequest
 from cluster.rooms.behaviour import CrashError, UnknownMessageError
-from cluster.rooms.json_room import JsonBehaviour, JsonRoom, RoomContext, TookTooLongError
+from cluster.rooms.json_room import CallbackTimeoutError, JsonBehaviour, JsonRoom, RoomContext
 from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, QuizBehaviour
 from cluster.rooms.quiz_state import Quiz
-from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import PrintToLogStream, RoomFileError, load_rooms
 from cluster.values.members import NodeId
 from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show
@@ -58,7 +58,7 @@ def file_messages(directory: Path) -> Iterator[str]:
 
 def json_room_messages() -> Iterator[str]:
     def time_out(_method: Callable[[], Any]) -> Any:
-        raise TookTooLongError("TIME LIMIT")
+        raise CallbackTimeoutError("TIME LIMIT")
 
     reports: list[str] = []
     faulty = JsonBehaviour(Faulty(), log_crash=reports.append)
@@ -111,7 +111,7 @@ def refusal_messages() -> Iterator[str]:
 
 def test_room_messages(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO", "masterless"):
-        print("OUTPUT", file=LoggedOutput())
+        print("OUTPUT", file=PrintToLogStream())
     messages = [*caplog.messages, *json_room_messages(), *quiz_messages(), *refusal_messages()]
     messages = [re.sub(r"\d+(?=\D+test_wording\.py)", "N", message) for message in messages]
     assert_wording(GOLDEN, [*messages, *file_messages(tmp_path)], tmp_path)

@@ -22,14 +22,14 @@ from cluster.inputs import (
     FaultChanged,
     Input,
     JoinCommand,
+    PacketReceived,
+    PacketRejected,
     Persisted,
     ProcessMeasured,
-    Received,
-    Rejected,
     Request,
     RequestAbandoned,
-    Requested,
     RequestId,
+    RequestReceived,
     SnapshotQuery,
     TimerFired,
 )
@@ -183,7 +183,7 @@ async def test_completed_persist_is_reported(tmp_path: Path) -> None:
 
 def answer_with(response: Refusal | Fact | None) -> Script:
     def script(event: Input, _now: int) -> list[Effect]:
-        return [Reply(event.id, response)] if isinstance(event, Requested) else []
+        return [Reply(event.id, response)] if isinstance(event, RequestReceived) else []
 
     return script
 
@@ -196,7 +196,7 @@ async def test_request_returns_its_response(tmp_path: Path) -> None:
 async def test_a_cancelled_request_is_abandoned(tmp_path: Path) -> None:
     async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         asking = asyncio.ensure_future(driver.request(SnapshotQuery()))
-        await soon(lambda: driver.machine.of(Requested))
+        await soon(lambda: driver.machine.of(RequestReceived))
         asking.cancel()
         await soon(lambda: driver.machine.of(RequestAbandoned) == [RequestAbandoned(RequestId(1))])
 
@@ -207,7 +207,7 @@ async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
 
     async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(SnapshotQuery()))
-        await soon(lambda: driver.machine.of(Requested))
+        await soon(lambda: driver.machine.of(RequestReceived))
         driver.handle_inputs(ProcessMeasured(0, 0))
         answer = await asking
         assert isinstance(answer, Refusal)
@@ -239,7 +239,7 @@ async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
 
     async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(request_))
-        await soon(lambda: driver.machine.of(Requested))
+        await soon(lambda: driver.machine.of(RequestReceived))
         driver.handle_inputs(ProcessMeasured(0, 0))
         assert outcome(await asking) == expected
         assert outcome(await driver.request(request_)) == "stopped"
@@ -335,7 +335,7 @@ async def test_malformed_call_does_not_affect_other_calls_in_its_packet(tmp_path
         assert good == REFUSAL
         assert isinstance(bad, Refusal)
         assert bad.error == "no answer"
-        assert [event for event in driver.machine.inputs if isinstance(event, Rejected)]
+        assert [event for event in driver.machine.inputs if isinstance(event, PacketRejected)]
         await client.close()
 
 
@@ -344,7 +344,7 @@ async def test_calls_are_abandoned_when_the_client_disconnects(tmp_path: Path) -
         host, port = driver.gossip.split(":")
         _, writer = await asyncio.open_connection(host, int(port))
         writer.write(call(1) + call(2))
-        await soon(lambda: len(driver.machine.of(Requested)) == 2)
+        await soon(lambda: len(driver.machine.of(RequestReceived)) == 2)
         writer.close()
         await soon(lambda: len(driver.machine.of(RequestAbandoned)) == 2)
 
@@ -374,9 +374,9 @@ async def test_connection_that_sends_hello_is_a_peer(tmp_path: Path) -> None:
         hello = Packet("masterless", NodeId("n9"), 1, 0, 0, traced=False, body=Hello(there))
         ping = Packet("masterless", NodeId("n9"), 1, 1, 0, traced=False, body=Ping(1, N1))
         writer.write(encode_frame(hello) + encode_frame(ping))
-        await soon(lambda: driver.machine.of(Received))
-        (received,) = driver.machine.of(Received)
-        assert isinstance(received, Received)
+        await soon(lambda: driver.machine.of(PacketReceived))
+        (received,) = driver.machine.of(PacketReceived)
+        assert isinstance(received, PacketReceived)
         assert (received.packet, received.source) == (ping, there)
         writer.close()
 
@@ -386,8 +386,8 @@ async def test_the_code_of_a_seal_error_reaches_the_node(tmp_path: Path) -> None
         host, _, port = driver.gossip.rpartition(":")
         with socket.socket(type=socket.SOCK_DGRAM) as peer:
             peer.sendto(DATAGRAM_MARK + bytes(64), (host, int(port)))
-        await soon(lambda: driver.machine.of(Rejected))
-        (rejected,) = driver.machine.of(Rejected)
+        await soon(lambda: driver.machine.of(PacketRejected))
+        (rejected,) = driver.machine.of(PacketRejected)
         assert (rejected.reason, rejected.code, type(rejected.detail)) == (
             "secret",
             "no-secret",

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.runtime.storage.datadir import NodeIdentity, claim_directory
+from cluster.runtime.storage.datadir import NodeIdentity, verify_owner_and_bump_epoch
 from cluster.runtime.system import lower_soft_limit, raise_open_file_limit, sync_to_disk
 
 F_FULLFSYNC = 51
@@ -38,7 +38,7 @@ def test_identity_and_its_directory_are_fully_synced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls = imitate_full_sync(monkeypatch)
-    claim_directory(tmp_path, NodeIdentity("n1", "test", 64), 1)
+    verify_owner_and_bump_epoch(tmp_path, NodeIdentity("n1", "test", 64), 1)
     assert calls == ["full", "full"]
 
 

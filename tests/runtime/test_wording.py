@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from cluster.__main__ import run_node
 from cluster.compat.adapters.storage import explain_os_error
 from cluster.encryption import Keyring
-from cluster.inputs import NamesChanged
+from cluster.inputs import DnsChanged
 from cluster.runtime import node_log
 from cluster.runtime.network import addresses
 from cluster.runtime.network.faults import TransportFault, TransportFaults
@@ -67,7 +67,7 @@ def test_start_up_messages(
     names = build_advertised_addresses(everywhere, everywhere, "n2:7400", "", ())
     messages += [
         text.replace(taken, "ADDRESS"),
-        names.unroutable_address_error(NamesChanged((), loopback, loopback)),
+        names.unroutable_address_error(DnsChanged((), loopback, loopback)),
     ]
     assert_wording(GOLDEN / "start_up.txt", messages, tmp_path)
 

@@ -33,9 +33,9 @@ def test_written_values_are_readable_and_equal_on_all_owners() -> None:
 def test_cluster_does_not_agree_until_a_killed_node_restarts() -> None:
     cluster = _cluster(World(1, DEMO))
     cluster.world.kill("n3")
-    assert not cluster.views_agree()
+    assert not cluster.membership_and_ring_agree()
     with pytest.raises(NotReachedError, match=r" 2 s: n3 is back"):
-        cluster.wait(cluster.views_agree, 2 * SECOND, "n3 is back")
+        cluster.wait(cluster.membership_and_ring_agree, 2 * SECOND, "n3 is back")
     cluster.world.start("n3", ("n1",))
     cluster.wait(cluster.has_converged, 30 * SECOND, "n3 is back")
     assert cluster.hints_delivered()

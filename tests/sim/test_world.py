@@ -146,7 +146,7 @@ def test_crash_loses_uncommitted_writes() -> None:
     disk.try_begin_commit()
     assert not disk.enqueue_and_check_idle(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
     assert disk.load(0, b"b") is not None
-    disk.crash(committed=True)
+    disk.simulate_crash(commit_completes=True)
     disk.open()
     assert disk.load(0, b"a") is not None
     assert disk.load(0, b"b") is None
@@ -195,7 +195,7 @@ def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
     assert disk.load(0, b"a") is not None
     disk.try_begin_commit()
     disk.finish_commit()
-    assert disk.corrupt_keys() == []
+    assert disk.corrupt_partition_key_pairs() == []
 
 
 def test_busy_stream_makes_progress_under_packet_loss() -> None:

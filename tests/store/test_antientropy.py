@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND
 from cluster.effects import DropRecord
 from cluster.facts import TreeCompared, TreeRebuilt
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import (
     GetRequest,
     LeafKeys,
@@ -78,8 +78,8 @@ def bodies(world: World, since: int) -> list[object]:
     return [packet.body for _, _, packet in world.sent[since:]]
 
 
-def received(world: World, packet: Packet) -> Received:
-    return Received(packet, world.hosts[packet.sender].address, 100)
+def received(world: World, packet: Packet) -> PacketReceived:
+    return PacketReceived(packet, world.hosts[packet.sender].address, 100)
 
 
 # --- Merkle trees --------------------------------------------------------------------------------

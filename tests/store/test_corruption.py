@@ -42,11 +42,13 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
     facts: list[Fact] = []
     world = populated_cluster(facts)
     disk = world.host("n2").disk
-    spoiled = disk.record_keys()[:10]
+    spoiled = disk.partition_key_pairs()[:10]
     for place in spoiled:
         assert disk.try_corrupt_record(*place)
     period = DEMO.repair.rebuild_period_us + 2 * DEMO.repair.exchange_period_us
-    assert world.run_until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
+    assert world.run_until(lambda: not disk.corrupt_partition_key_pairs(), period + 5 * SECOND), (
+        "never healed"
+    )
     reported = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
     assert sum(t.count for t in reported) == 10
     assert {t.partition for t in reported} == {partition for partition, _ in spoiled}
@@ -74,7 +76,9 @@ def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> N
     assert world.run_until(lambda: bool(answers), 2 * SECOND)
     assert isinstance(answers[0], ReadResponse)
     assert {s.value for s in answers[0].versions.siblings} == {key[3:]}
-    assert world.run_until(lambda: not disk.corrupt_keys(), 2 * DEMO.repair.exchange_period_us)
+    assert world.run_until(
+        lambda: not disk.corrupt_partition_key_pairs(), 2 * DEMO.repair.exchange_period_us
+    )
 
 
 def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> None:

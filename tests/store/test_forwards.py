@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import Forward, Forwarded, Packet, PutRequest, Refusal, WriteResponse
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -30,7 +30,7 @@ def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None
     refusal = Forwarded(forward.number, Refusal(503, "no quorum", "not written: 1 of 2"))
     epoch = world.node(second).epoch
     packet = Packet("masterless", second, epoch, 10**6, world.now, False, refusal)
-    world.give(world.hosts[NodeId("n1")], Received(packet, world.hosts[second].address, 50))
+    world.give(world.hosts[NodeId("n1")], PacketReceived(packet, world.hosts[second].address, 50))
     assert request not in world.replies
     world.until(lambda: request in world.replies, 3)
     answer = world.replies[request]

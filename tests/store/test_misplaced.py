@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.facts import CopiesDropped
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import (
     GetRequest,
     Packet,
@@ -129,7 +129,7 @@ def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> No
     other = world.node("n3")
     write = ReplicaWrite(7, partition, key, versions, n2)
     packet = Packet("masterless", other.name, other.epoch, 10**6, world.now, False, write)
-    world.give(world.hosts[n1], Received(packet, world.hosts[other.name].address, 50))
+    world.give(world.hosts[n1], PacketReceived(packet, world.hosts[other.name].address, 50))
     assert world.node("n1").hints.count_for_target(n2) == 1
     world.start("n5", ("n1",))
     world.until(lambda: len(world.node("n1").placement.ring.members) == 5, 5)

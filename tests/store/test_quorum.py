@@ -18,7 +18,7 @@ from cluster.facts import (
     TransferFinished,
     TransferWaited,
 )
-from cluster.inputs import Received, RequestId
+from cluster.inputs import PacketReceived, RequestId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -85,7 +85,7 @@ def test_replica_acknowledges_only_after_the_write_is_durable(world: World) -> N
         bodies = [p.body for _, _, p in world.sent[before:]]
         return [b for b in bodies if isinstance(b, ReplicaWritten)]
 
-    world.give(world.hosts[owner], Received(packet, world.hosts[other].address, 50))
+    world.give(world.hosts[owner], PacketReceived(packet, world.hosts[other].address, 50))
     assert answers() == []
     world.run(0.05)
     assert answers() == [ReplicaWritten(9)]

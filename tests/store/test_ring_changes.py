@@ -120,12 +120,14 @@ def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> N
     mine = [p for p, owners in enumerate(old.owners) if "n1" in owners]
     assert mine
     for p in mine:
-        assert all(source.is_complete_for(p, saved_states) for saved_states in between.owners[p])
-        assert not source.is_complete_for(p, NodeId("n6"))
+        assert all(
+            source.has_full_partition_for(p, saved_states) for saved_states in between.owners[p]
+        )
+        assert not source.has_full_partition_for(p, NodeId("n6"))
     source.on_ring_changed(between, after)
     late = [(p, o) for p in mine for o in after.owners[p] if o not in between.owners[p]]
     still = [(p, o) for p in mine for o in after.owners[p] if o in between.owners[p]]
     assert late
     assert still
-    assert not any(source.is_complete_for(p, owner) for p, owner in late)
-    assert all(source.is_complete_for(p, owner) for p, owner in still)
+    assert not any(source.has_full_partition_for(p, owner) for p, owner in late)
+    assert all(source.has_full_partition_for(p, owner) for p, owner in still)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, SECOND, ReapConfig
 from cluster.effects import PutRecord
 from cluster.facts import ReapingWaited, TombstonesReaped
-from cluster.inputs import LeaveCommand, Received
+from cluster.inputs import LeaveCommand, PacketReceived
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -202,7 +202,7 @@ def deliver(
 ) -> None:
     node = world.node(sender)
     packet = Packet("masterless", node.name, node.epoch, 10**9, 0, False, body)
-    event = Received(packet, world.hosts[node.name].address, 50)
+    event = PacketReceived(packet, world.hosts[node.name].address, 50)
     world.give(world.hosts[NodeId(target)], event)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from cluster.config import SECOND
 from cluster.facts import FlowMeasured
-from cluster.inputs import FlowCommand
+from cluster.inputs import StartPipelineCommand
 from cluster.messages import FlowDemand, FlowItems
 from cluster.streams.stage import PipelineStage
 from cluster.values.members import NodeId
@@ -57,7 +57,7 @@ def world_of(size: int, seed: int = 1) -> World:
 
 
 def declare(world: World, spec: FlowSpec, at: str = "n1") -> None:
-    assert world.call(at, FlowCommand(spec)) is None
+    assert world.call(at, StartPipelineCommand(spec)) is None
 
 
 def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:

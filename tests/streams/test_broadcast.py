@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
-from cluster.inputs import LinksCommand, PublishCommand
+from cluster.inputs import PublishCommand, SetBroadcastPeersCommand
 from cluster.messages import BroadcastDigest, BroadcastItem, Refusal
 from cluster.streams.topics import MessageLog, tree_neighbours
 from cluster.values.members import NodeId
@@ -73,7 +73,7 @@ def test_explicit_links_with_cycles_are_flooded_without_duplicate_delivery() -> 
     world = cluster(4)
     ring = {"n1": ("n2", "n4"), "n2": ("n1", "n3"), "n3": ("n2", "n4"), "n4": ("n3", "n1")}
     for name, links in ring.items():
-        world.call(name, LinksCommand(tuple(map(NodeId, links))))
+        world.call(name, SetBroadcastPeersCommand(tuple(map(NodeId, links))))
     publish(world, "n1", "round")
     world.until(lambda: all_have(world, 1), 0.2, "everywhere")
     world.run(0.1)

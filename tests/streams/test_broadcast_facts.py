@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, ObserveConfig, SpreadConfig
 from cluster.facts import Fact, TopicDelivered, TopicPublished
-from cluster.inputs import PublishCommand, ScatterCommand, SubscribeCommand
+from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SubscribeCommand
 from cluster.messages import Refusal
 from cluster.values.members import NodeId
 from tests.streams.topic_world import all_have, cluster, publish
@@ -62,7 +62,7 @@ def test_scattered_message_reports_its_count_per_node() -> None:
     world = cluster(3)
     for name, count in (("n1", 2), ("n2", 60), ("n3", 5)):
         world.call(name, SubscribeCommand("news", count))
-    world.call("n1", ScatterCommand("news", b"hello"))
+    world.call("n1", PublishPerSubscriberCommand("news", b"hello"))
     assert world.told(TopicPublished) == [
         TopicPublished("news", 0, 5, 2, {NodeId("n2"): 60, NodeId("n3"): 5})
     ]

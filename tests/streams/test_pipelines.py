@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
-from cluster.effects import KnownFlows
+from cluster.effects import KnownPipelines
 from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
-from cluster.inputs import FlowCommand, FlowQuery, FlowStop
+from cluster.inputs import PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.messages import Refusal
 from cluster.values.pipelines import MAX_DEMAND, FlowSpec, StageSpec, Way
 from tests.streams.pipeline_world import (
@@ -159,8 +159,8 @@ def test_pipeline_declared_on_any_node_is_known_to_all_nodes() -> None:
     declare(world, three("demand"), at="n5")
     world.run(1)
     for name in ("n1", "n2", "n3", "n4", "n5"):
-        roll = world.call(name, FlowQuery())
-        assert isinstance(roll, KnownFlows)
+        roll = world.call(name, PipelinesQuery())
+        assert isinstance(roll, KnownPipelines)
         assert [(e.spec.name, e.by, e.stopped) for e in roll.entries] == [("quiz", "n5", False)]
         assert len(roll.rows) == (1 if name in ("n1", "n2", "n3") else 0)
     started = world.told(FlowStarted)
@@ -172,7 +172,7 @@ def test_stopped_pipeline_runs_nowhere_and_can_be_declared_again() -> None:
     world = world_of(3)
     declare(world, three("unbounded"))
     world.run(2)
-    assert world.call("n3", FlowStop("quiz")) is None
+    assert world.call("n3", StopPipelineCommand("quiz")) is None
     world.run(1)
     assert len(world.told(FlowStopped)) == 3
     assert sum(row.queue for s in world.told(FlowStopped) for row in s.rows) > 1_000
@@ -261,10 +261,10 @@ def test_full_registry_rejects_pipelines_until_one_is_stopped() -> None:
     config = DEMO.flow
     for number in range(config.flows_max):
         declare(world, three("demand", name=f"f{number}", nodes=(N1, N1, N1), rate=1))
-    refused = world.call("n1", FlowCommand(three("demand", nodes=(N1, N1, N1))))
+    refused = world.call("n1", StartPipelineCommand(three("demand", nodes=(N1, N1, N1))))
     assert isinstance(refused, Refusal)
     assert refused.status == 503
-    assert world.call("n1", FlowStop("f3")) is None
+    assert world.call("n1", StopPipelineCommand("f3")) is None
     declare(world, three("demand", nodes=(N1, N1, N1)))
 
 
@@ -302,11 +302,11 @@ BAD: list[tuple[FlowSpec, int]] = [
 @pytest.mark.parametrize(("spec", "status"), BAD)
 def test_invalid_pipeline_is_rejected_with_a_message(spec: FlowSpec, status: int) -> None:
     world = world_of(1)
-    refused = world.call("n1", FlowCommand(spec))
+    refused = world.call("n1", StartPipelineCommand(spec))
     assert isinstance(refused, Refusal)
     assert refused.status == status
     assert refused.detail
-    stop = world.call("n1", FlowStop("quiz"))
+    stop = world.call("n1", StopPipelineCommand("quiz"))
     assert isinstance(stop, Refusal)
     assert stop.status == 404
 
@@ -315,6 +315,6 @@ def test_running_pipeline_cannot_be_redeclared() -> None:
     world = world_of(3)
     declare(world, three("demand"))
     world.run(1)
-    refused = world.call("n2", FlowCommand(three("shed")))
+    refused = world.call("n2", StartPipelineCommand(three("shed")))
     assert isinstance(refused, Refusal)
     assert refused.status == 409

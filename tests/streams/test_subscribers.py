@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from cluster.config import MS, SpreadConfig
-from cluster.effects import DeliverToListeners, ScatterResult
+from cluster.effects import DeliverToListeners, PerSubscriberPublishResult
 from cluster.facts import PulseReported
-from cluster.inputs import ListenCommand, PublishCommand, ScatterCommand, SubscribeCommand
+from cluster.inputs import (
+    PublishCommand,
+    PublishPerSubscriberCommand,
+    SetListenerCountCommand,
+    SubscribeCommand,
+)
 from cluster.messages import Refusal, SubscriberMessage, SubscribersAnswer, SubscribersAsk
 from cluster.values.members import NodeId
 from tests.streams.topic_world import carried, cluster, publish, seen
@@ -87,7 +92,7 @@ def test_too_many_subscribers_are_rejected() -> None:
 
 def listening(world: World, *counts: int) -> None:
     for number, count in enumerate(counts, 1):
-        assert world.call(f"n{number}", ListenCommand("news", count)) is None
+        assert world.call(f"n{number}", SetListenerCountCommand("news", count)) is None
     world.run(0.3)  # Wait for the next periodic report.
     world.facts.clear()
 
@@ -132,7 +137,7 @@ def test_listeners_and_counted_subscribers_add_up() -> None:
     assert len(given(world, "n2")) == 1
     pulse = world.told(PulseReported, by="n2")[-1]
     assert (pulse.topics.topics, pulse.topics.subscribers) == (1, 7)
-    assert world.call("n2", ListenCommand("news", 0)) is None
+    assert world.call("n2", SetListenerCountCommand("news", 0)) is None
     publish(world, "n1", "nobody listens")
     world.run(1)
     assert delivery_counts(world) == [0, 11]
@@ -142,9 +147,9 @@ def test_listeners_and_counted_subscribers_add_up() -> None:
 def test_listeners_and_counted_subscribers_share_one_bound() -> None:
     world = cluster(1, spread=SpreadConfig(subscribers_max=10))
     assert world.call("n1", SubscribeCommand("news", 6)) is None
-    assert isinstance(world.call("n1", ListenCommand("news", 5)), Refusal)
-    assert world.call("n1", ListenCommand("news", 4)) is None
-    assert isinstance(world.call("n1", ListenCommand("news", -1)), Refusal)
+    assert isinstance(world.call("n1", SetListenerCountCommand("news", 5)), Refusal)
+    assert world.call("n1", SetListenerCountCommand("news", 4)) is None
+    assert isinstance(world.call("n1", SetListenerCountCommand("news", -1)), Refusal)
 
 
 # --- scatter: one message per subscriber ------------------------------------------------------------
@@ -154,8 +159,8 @@ def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     world = cluster(3)
     listening(world, 2, 0, 3)
     subscribed(world, 1, 0, 4)
-    answer = world.call("n2", ScatterCommand("news", b"hello"))
-    assert answer == ScatterResult({NodeId("n1"): 3, NodeId("n3"): 7}, ())
+    answer = world.call("n2", PublishPerSubscriberCommand("news", b"hello"))
+    assert answer == PerSubscriberPublishResult({NodeId("n1"): 3, NodeId("n3"): 7}, ())
     world.run(1)
     assert delivers(world) == 10
     assert carried(world) == 0
@@ -172,8 +177,8 @@ def test_scatter_skips_and_reports_an_unresponsive_member() -> None:
     world = cluster(3, spread=SpreadConfig(census_timeout_us=300 * MS))
     listening(world, 2, 2, 2)
     world.pause("n3")
-    answer = world.call("n1", ScatterCommand("news", b"hello"))
-    assert answer == ScatterResult({NodeId("n1"): 2, NodeId("n2"): 2}, (NodeId("n3"),))
+    answer = world.call("n1", PublishPerSubscriberCommand("news", b"hello"))
+    assert answer == PerSubscriberPublishResult({NodeId("n1"): 2, NodeId("n2"): 2}, (NodeId("n3"),))
     world.run(1)
     assert delivers(world) == 2
     assert delivery_counts(world)[:2] == [2, 2]
@@ -182,7 +187,9 @@ def test_scatter_skips_and_reports_an_unresponsive_member() -> None:
 def test_late_or_unsolicited_census_responses_are_ignored() -> None:
     world = cluster(2)
     listening(world, 1, 1)
-    assert isinstance(world.call("n1", ScatterCommand("news", b"one")), ScatterResult)
+    assert isinstance(
+        world.call("n1", PublishPerSubscriberCommand("news", b"one")), PerSubscriberPublishResult
+    )
     bodies = [packet.body for _, _, packet in world.sent]
     response = next(body for body in bodies if isinstance(body, SubscribersAnswer))
     before = delivers(world)
@@ -196,13 +203,18 @@ def test_late_or_unsolicited_census_responses_are_ignored() -> None:
 def test_number_of_pending_censuses_is_bounded() -> None:
     world = cluster(2, spread=SpreadConfig(censuses_max=2))
     world.pause("n2")
-    asked = [world.ask("n1", ScatterCommand("news", b"x")) for _ in range(3)]
+    asked = [world.ask("n1", PublishPerSubscriberCommand("news", b"x")) for _ in range(3)]
     last = world.replies[asked[2]]
     assert isinstance(last, Refusal)
     assert last.status == 503
     world.run(1)
-    assert [type(world.replies[a]) for a in asked[:2]] == [ScatterResult, ScatterResult]
-    assert isinstance(world.call("n1", ScatterCommand("news", b"x")), ScatterResult)
+    assert [type(world.replies[a]) for a in asked[:2]] == [
+        PerSubscriberPublishResult,
+        PerSubscriberPublishResult,
+    ]
+    assert isinstance(
+        world.call("n1", PublishPerSubscriberCommand("news", b"x")), PerSubscriberPublishResult
+    )
     asks = sum(1 for *_, p in world.sent if isinstance(p.body, SubscribersAsk))
     assert asks == 3
 
@@ -210,8 +222,8 @@ def test_number_of_pending_censuses_is_bounded() -> None:
 def test_scatter_has_the_same_limits_as_publish() -> None:
     world = cluster(1, spread=SpreadConfig(payload_bytes_max=3, subscribers_max=5))
     for command, status in (
-        (ScatterCommand("t", b"long"), 413),
-        (ScatterCommand("", b"x"), 400),
+        (PublishPerSubscriberCommand("t", b"long"), 413),
+        (PublishPerSubscriberCommand("", b"x"), 400),
     ):
         refusal = world.call("n1", command)
         assert isinstance(refusal, Refusal)

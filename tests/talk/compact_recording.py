@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from talk.cli import BUNDLED_DECK
-from talk.stage.recorded import parse_slide_visits
+from talk.stage.recorded import parse_slide_segments
 from tui.recording.rec_format import (
     MAGIC,
     VIEW_FACTS,
@@ -71,7 +71,7 @@ def _needed_snapshots(records: Sequence[RecordBody | None]) -> list[PackedView]:
     """
     snapshots = [record for record in records if isinstance(record, PackedView)]
     needed = [s for s in snapshots if s is snapshots[0] or read_view(s.blob) == ClusterView()]
-    for visit in parse_slide_visits(
+    for visit in parse_slide_segments(
         record for record in records if isinstance(record, RecordedMark)
     ):
         if visit.seq - max(s.seq for s in needed if s.seq <= visit.seq) > FOLD_FACTS_MAX:

@@ -17,7 +17,7 @@ from talk.rehearsal import KIND, RehearsalRecorder, experiment_results_path, sli
 from talk.report import failure_lines
 from talk.stage.backend import TalkBackendError
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import RecordedBackend, open_recording, parse_slide_visits
+from talk.stage.recorded import RecordedBackend, open_recording, parse_slide_segments
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
 from tui.recording.reader import Recording
@@ -108,7 +108,7 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
     path, talk_run = made
     with Recording(path) as recording:
         assert recording.header.source == "talk"
-        found = parse_slide_visits(recording.marks)
+        found = parse_slide_segments(recording.marks)
         views = [recording.view(visit.end_seq) for visit in found]
     assert [visit.name for visit in found] == slide_names(read(TWO).slides)
     acts = [[act.label for act in visit.acts] for visit in found]

@@ -17,7 +17,7 @@ from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
 from tui.names import ScreenName
-from tui.recording.timeline import is_drawable
+from tui.recording.timeline import has_state_to_draw
 
 COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
 
@@ -89,7 +89,7 @@ async def see_cluster(pilot: Pilot[int]) -> None:
     """Wait until the dashboard has processed all pending cluster events and drawn the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: is_drawable(app.feed.view) and not app.feed.facts)
+    await see(pilot, lambda: has_state_to_draw(app.feed.view) and not app.feed.facts)
     frames = app.frames
     app.paint(app.feed.live_time())
     await see(pilot, lambda: app.frames > frames)
@@ -99,7 +99,9 @@ async def see_screen(pilot: Pilot[int], screen: ScreenName) -> None:
     """Wait until a screen is open and shows the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: app.state.selection.screen == screen and is_drawable(app.feed.view))
+    await see(
+        pilot, lambda: app.state.selection.screen == screen and has_state_to_draw(app.feed.view)
+    )
     app.paint(app.feed.live_time())
     await pilot.pause()
 

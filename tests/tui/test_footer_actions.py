@@ -18,7 +18,7 @@ from tui.footer import fit_action_labels, footer_actions
 from tui.keys import KEYS
 from tui.names import ScreenName
 from tui.recording.live_buffer import LiveBuffer
-from tui.recording.playback import TimelineView
+from tui.recording.playback import PlaybackController
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
@@ -96,7 +96,7 @@ def test_replay_in_a_recording_returns_to_where_it_started() -> None:
         view = fold(view, [fact])
         timeline.add([fact], view, fact.at)
     timeline.growing = False
-    playback, replay, end = TimelineView(timeline), SlowMotionReplay(), timeline.end_us
+    playback, replay, end = PlaybackController(timeline), SlowMotionReplay(), timeline.end_us
     for start in (QUIET, DEAD):
         playback.seek(start, end)
         origin = playback.player

@@ -13,7 +13,7 @@ from cluster.values.versions import (
     Record,
     Versions,
     actor_id_for_write,
-    includes_versions,
+    contains_or_supersedes,
     merge,
     node_of_actor,
     put,
@@ -100,7 +100,7 @@ def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
     assert merge(a, b) == merge(b, a)
     assert merge(merge(a, b), c) == merge(a, merge(b, c))
     assert merge(a, a) == a
-    assert includes_versions(merge(a, b), a)
+    assert contains_or_supersedes(merge(a, b), a)
 
 
 @given(steps)

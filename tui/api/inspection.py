@@ -91,7 +91,7 @@ def _inspect(addresses: str, token: str, tls: bool | SSLContext) -> Status:
     errors: list[RequestError] = []
     for seed in seeds:
         try:
-            return _inspect_from(resolve_seed_address(seed), token, context)
+            return _inspect_via_seed_node(resolve_seed_address(seed), token, context)
         except RequestError as error:
             errors.append(error)
     worst = min(errors, key=lambda error: error.kind == "unreachable")
@@ -99,7 +99,7 @@ def _inspect(addresses: str, token: str, tls: bool | SSLContext) -> Status:
     raise worst
 
 
-def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
+def _inspect_via_seed_node(seed: str, token: str, tls: bool | SSLContext) -> Status:
     def send(
         peer_timeout_s: float,
         address: str,

@@ -59,7 +59,7 @@ class Recording:
         """Yield the facts in the order in which they were recorded."""
         for position in range(self._file.first + 1, self._file.count + 1):
             self._check_open()
-            yield self._file.fact_and_time(position)[0]
+            yield self._file.fact_and_time_us(position)[0]
 
     def status(self, at: float | None = None) -> Status:
         """Return the health of the cluster at a time (default: the end)."""

@@ -105,11 +105,11 @@ def parse_header_value(text: str) -> str:
 
 
 def parse_whole_number(
-    text: str, minimum: int, maximum: int, value_name: str, requirement: str
+    text: str, minimum: int, maximum: int, value_name: str, error_hint: str
 ) -> int:
-    """Parse a number from `minimum` to `maximum`. `value_name` and `requirement` describe it in the error message."""
+    """Parse a number from `minimum` to `maximum`. `value_name` and `error_hint` describe it in the error message."""
     if not (text.isascii() and text.isdigit() and minimum <= int(text) <= maximum):
-        raise argparse.ArgumentTypeError(f"invalid {value_name} {text!r}: must be {requirement}")
+        raise argparse.ArgumentTypeError(f"invalid {value_name} {text!r}: must be {error_hint}")
     return int(text)
 
 

@@ -13,7 +13,7 @@ from contextvars import copy_context
 from time import sleep
 from typing import Final, NamedTuple, TypeVar
 
-from cluster.analysis.node_clocks import significant_offset_us, to_local_time
+from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS
 from cluster.errors import ErrorText
 from cluster.facts import (
@@ -63,7 +63,7 @@ def fetch_cluster_view(
     If `retry` is given, it is used to retry unreachable nodes, with a longer timeout, before they
     are reported.
     """
-    snapshots, silent = _snapshots_and_missing(send, address, error_type)
+    snapshots, silent = _fetch_snapshots_and_unreachable(send, address, error_type)
     failing: dict[Address, WindowTried] = {}
     silent = [claim for claim in silent if has_usable_http_address(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
@@ -75,7 +75,7 @@ def fetch_cluster_view(
         errors = _query_members(_health_check_error, retry, missing, error_type)
         failing = {c.http_address: WindowTried(c.name, error) for c, error in errors if error}
         # The earlier snapshots are stale after the retries.
-        snapshots, _ = _snapshots_and_missing(send, address, error_type, failing)
+        snapshots, _ = _fetch_snapshots_and_unreachable(send, address, error_type, failing)
     clock_offsets = [
         ClockCompared(snapshot.fact.node, snapshot.ahead_us)
         for snapshot in snapshots
@@ -93,7 +93,7 @@ def fetch_cluster_view(
 
 
 def _diagnose_route(
-    snapshots: Sequence[_Snapshot], failed_probes: Iterable[WindowTried]
+    snapshots: Sequence[_NodeSnapshot], failed_probes: Iterable[WindowTried]
 ) -> list[ServiceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
@@ -107,12 +107,12 @@ def _diagnose_route(
     return [ServiceObserved(findings, 0)] if findings else []
 
 
-def _snapshots_and_missing(
+def _fetch_snapshots_and_unreachable(
     send: RequestSender,
     address: str,
     error_type: type[Exception],
     excluded: Collection[Address] = (),
-) -> tuple[list[_Snapshot], list[Claim]]:
+) -> tuple[list[_NodeSnapshot], list[Claim]]:
     """Fetch a snapshot from every node except those at the addresses in `excluded`. Return the
     snapshots and the members that did not respond.
     """
@@ -165,8 +165,8 @@ def fetch_failure_history(
     first = _fetch_snapshot_payload(send, address)
     if first is None:
         return None
-    own_history = _fetch_history(send, address)
-    peers = _query_members(_fetch_history, send, _other_members(first), error_type)
+    own_history = _fetch_node_failure_history(send, address)
+    peers = _query_members(_fetch_node_failure_history, send, _other_members(first), error_type)
     histories = {first.name: own_history} if own_history else {}
     histories |= {claim.name: facts for claim, facts in peers if facts}
     forgotten = {
@@ -259,7 +259,7 @@ def _query_members(
         return [(member, future.result()) for member, future in futures]
 
 
-def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:
+def _fetch_node_failure_history(send: RequestSender, address: str) -> list[Fact] | None:
     """Fetch a node's failure history, and append a snapshot of the node's current state. The
     snapshot makes up for old events that the history has discarded.
     """
@@ -271,7 +271,7 @@ def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:
     return [*to_local_time(facts, last.ahead_us), last.fact] if last is not None else None
 
 
-class _Snapshot(NamedTuple):
+class _NodeSnapshot(NamedTuple):
     fact: Fact
     """The snapshot event, with its timestamp converted to the local clock."""
     ahead_us: int
@@ -280,13 +280,13 @@ class _Snapshot(NamedTuple):
     """
 
 
-def _fetch_snapshot(send: RequestSender, address: str) -> _Snapshot | None:
+def _fetch_snapshot(send: RequestSender, address: str) -> _NodeSnapshot | None:
     try:
         fact = decode_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
-    ahead_us = significant_offset_us(fact.at, now())
-    return _Snapshot(to_local_time([fact], ahead_us)[0], ahead_us)
+    ahead_us = clock_skew_or_zero_us(fact.at, now())
+    return _NodeSnapshot(to_local_time([fact], ahead_us)[0], ahead_us)
 
 
 def _fetch_snapshot_payload(send: RequestSender, address: str) -> SnapshotTaken | None:

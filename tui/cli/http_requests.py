@@ -78,7 +78,7 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
         )
     interactive = timeout_s > SHORT_TIMEOUT_S and is_ansi_terminal(sys.stderr)
     try:
-        with client, notify_if_slow(address) if interactive else nullcontext():
+        with client, print_notice_if_slow(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
         failure = to_command_error(address, error)
@@ -210,13 +210,13 @@ def send_command(
         raise NotANodeError(address) from None
 
 
-def require_reachable_nodes(address: str) -> tuple[str, ...]:
+def require_reachable_addresses(address: str) -> tuple[str, ...]:
     """Check that the cluster is reachable, and raise `CommandError` if it isn't.
 
     Returns the addresses of the reachable nodes for an external system, and an empty tuple for a
     masterless cluster.
     """
-    with notify_if_slow(address):
+    with print_notice_if_slow(address):
         if "://" not in address:
             if not _is_masterless_response(send_request(address, "GET", "/healthz")[2]):
                 raise NotANodeError(address)
@@ -239,7 +239,7 @@ def _is_masterless_response(body: bytes) -> bool:
 
 
 @contextmanager
-def notify_if_slow(address: str) -> Generator[Callable[[], None]]:
+def print_notice_if_slow(address: str) -> Generator[Callable[[], None]]:
     """Print a notice on standard error if the enclosed block waits more than a second for the
     cluster.
 
@@ -293,7 +293,9 @@ def query_external_view(address: str, *, wait_if_transient: bool = True) -> View
 
     with exit_on_error(EXIT_USAGE, EngineError):
         quiet = nullcontext(lambda: None)
-        with notify_if_slow(address) if is_ansi_terminal(sys.stderr) else quiet as on_response:
+        with (
+            print_notice_if_slow(address) if is_ansi_terminal(sys.stderr) else quiet as on_response
+        ):
             result = run(
                 read_cluster(address, SETTLED_S if wait_if_transient else 0.0, on_response)
             )

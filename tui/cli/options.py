@@ -63,7 +63,7 @@ def add_address_argument(
         parser.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
-def add_at_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:
+def add_node_address_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:
     parser.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=help_text)
 
 

@@ -17,16 +17,16 @@ from tui.status.health.checks import (
     failing_disks_text,
     nodes_with_lost_data,
 )
-from tui.status.health.incidents import loss_check_preceded_recovery, suspicions_text
-from tui.status.health.masters import describe_replica_layout
+from tui.status.health.incidents import suspicions_text, write_audit_ran_before_recovery
+from tui.status.health.masters import replica_layout_finding
 from tui.status.health.secrets import find_secret_mismatch
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
     NodeState,
     ReplicaShortfall,
-    common_ring,
     is_serving,
     masters_without_replica,
+    most_common_ring,
     node_states,
     refuses_writes,
     worst_replica_shortfall,
@@ -88,7 +88,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
     return StatusLine(f"No, {count}: {some}{more}.", "bad", f"No, {count}")
 
 
-def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
+def _split(judged: MemberViews, away: dict[NodeId, NodeState]) -> StatusLine:
     """Describe a network partition, and any nodes that are down as well."""
     largest, *others = judged.network_groups
     some = ", ".join(f"{name} is {state.word}" for name, state in list(away.items())[:4])
@@ -110,7 +110,7 @@ def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
     )
 
 
-def _all_run(view: ClusterView, judged: Agreement) -> StatusLine:
+def _all_run(view: ClusterView, judged: MemberViews) -> StatusLine:
     """Describe a cluster whose nodes are all up, although some suspect each other."""
     brief = "Yes, but not all of them reach each other"
     return StatusLine(f"Yes, all of them run, but {suspicions_text(view, judged)}.", "warn", brief)
@@ -168,7 +168,7 @@ def data_safe(view: ClusterView, now: int) -> StatusLine:
         return lost
     if missing := unavailable_reason(view, "ring"):
         return StatusLine(missing, "muted")
-    ring = common_ring(view.nodes, now)
+    ring = most_common_ring(view.nodes, now)
     if ring is None:
         return StatusLine("Not known yet.", "plain")
     if architecture_of(view) != "masterless":
@@ -190,7 +190,7 @@ def data_safe(view: ClusterView, now: int) -> StatusLine:
 
 
 def _short_of_copies(
-    view: ClusterView, judged: Agreement, ring: RingTable, lacking: ReplicaShortfall
+    view: ClusterView, judged: MemberViews, ring: RingTable, lacking: ReplicaShortfall
 ) -> StatusLine:
     count, have, wanted = lacking
     where = " on one side" if judged.network_groups else ""
@@ -219,7 +219,7 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     load = view.load
     if load is not None and load.unreadable > 0:
         what = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
-        if not loss_check_preceded_recovery(view):
+        if not write_audit_ran_before_recovery(view):
             return StatusLine(f"No: {what} are lost.", "bad")
         return StatusLine(f"Not known: {what} could not be read yet.", "warn")
     if names := nodes_with_lost_data(view, now):
@@ -233,7 +233,7 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     return None
 
 
-def _unserved_partitions(view: ClusterView, judged: Agreement, ring: RingTable) -> int:
+def _unserved_partitions(view: ClusterView, judged: MemberViews, ring: RingTable) -> int:
     """Count the partitions that have a complete, live replica but no working master."""
     if not ring.led:
         return 0
@@ -248,7 +248,7 @@ def _unserved_partitions(view: ClusterView, judged: Agreement, ring: RingTable) 
     )
 
 
-def _pending_hints(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
+def _pending_hints(view: ClusterView, judged: MemberViews) -> dict[NodeId, int]:
     """Return the number of undelivered hints for each live node that has any."""
     missing: Counter[NodeId] = Counter()
     for name in judged.observers:
@@ -258,7 +258,7 @@ def _pending_hints(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
     return {name: missing[name] for name in judged.observers if missing[name]}
 
 
-def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: int) -> StatusLine:
+def _all_owners_up(view: ClusterView, judged: MemberViews, ring: RingTable, now: int) -> StatusLine:
     """Describe the safety of the data when every owner of every partition is up."""
     n = max((len(owners) for owners in ring.owners), default=0)
     if n < 2:
@@ -293,5 +293,5 @@ def _with_master(view: ClusterView, now: int) -> StatusLine:
     if len(both) > 1 and architecture_of(view) == "failover":
         text = f"At risk: {joined(both)} both accept writes, and one of them will lose its own."
         return StatusLine(text, "bad", "At risk: one of two masters will lose its writes")
-    clause = as_clauses(describe_replica_layout(view, now, member_agreement(view, now))) or NONE
+    clause = as_clauses(replica_layout_finding(view, now, member_agreement(view, now))) or NONE
     return StatusLine(clause.text, "plain", clause.short)

@@ -16,7 +16,7 @@ from tui.status.health.refusals import add_rejected_request_findings
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding, long_text, short_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.text.finding_text import fitted_text_and_is_complete
 from tui.view.format import Tone, duration
 from tui.view.model import ClusterView
@@ -113,7 +113,7 @@ def with_refusals(
     return add_rejected_request_findings(view, now, tone, line, drop_none(*failing))
 
 
-def secrets_clause(view: ClusterView, judged: Agreement, now: int) -> Clause | None:
+def secrets_clause(view: ClusterView, judged: MemberViews, now: int) -> Clause | None:
     mismatch = find_secret_mismatch(view, judged, now)
     return as_clauses(mismatch.alarm if mismatch else lone_node_secret_mismatch(view, now))
 

@@ -88,9 +88,9 @@ def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Non
     if isinstance(payload, facts.SnapshotTaken):
         self.on_snapshot(fact, payload)
     elif isinstance(payload, facts.FaultInjected) and payload.kind == "kill":
-        self.on_node_failed(payload.subject, "killed", fact.at, nodes)
+        self.start_room_recovery(payload.subject, "killed", fact.at, nodes)
     elif isinstance(payload, facts.ProcessObserved) and payload.state == "gone":
-        self.on_node_failed(payload.subject, "gone", fact.at, nodes)
+        self.start_room_recovery(payload.subject, "gone", fact.at, nodes)
     elif isinstance(payload, facts.MemberChanged):
         self.on_member_changed(fact, payload.claim, nodes, fact.at)
 

@@ -18,7 +18,7 @@ from tui.glyphs import SETS
 from tui.keys import Key, footer_label
 from tui.scene import Scene, format_clock, node_colour_index
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
@@ -129,7 +129,7 @@ def paint_events(
 
 
 def strip_rows(scene: Scene) -> int:
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     return 0 if ring is None else 1 + ring.replicas
 
 

@@ -62,7 +62,7 @@ async def take_cluster_snapshot(
         unreachable = tuple(
             connection.address
             for connection in source.connections()
-            if not connection.open and not source.is_connected_elsewhere(connection)
+            if not connection.open and not source.is_node_connected_at_other_address(connection)
         )
     finally:
         await source.close()

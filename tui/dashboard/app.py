@@ -1,7 +1,7 @@
 """The dashboard as a Textual app: facts and key presses come in, and frames go out.
 
 The app only connects Textual to controllers, which own the state. `FactFeed` folds the facts,
-`FramePacer` decides when to paint, and `Shortcuts`, `Pointer`, `CommandLine` and `KeyControls` handle
+`FramePacer` decides when to paint, and `Shortcuts`, `Pointer`, `CommandLine` and `KeyValueControls` handle
 the user's input. The app collects their state into a `Scene`, and passes it to a painter.
 
 Keep the imports of this package light, because the first frame is shown before aiohttp is imported.
@@ -29,13 +29,13 @@ from tui.dashboard.feed import (
     FactFeed,
     FactSink,
     FactSource,
-    FinalState,
+    ShutdownSnapshot,
     SimulationClock,
     ViewClock,
     live_time_us,
 )
 from tui.dashboard.frame_widget import Backdrop, FrameView
-from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.options import (
     DEFAULT_OPTIONS,
     DashboardOptions,
@@ -44,17 +44,17 @@ from tui.dashboard.options import (
 )
 from tui.dashboard.pacing import TICK_US, FramePacer, precompute_charts, schedule_tick
 from tui.dashboard.pointer import LinkNavigator
-from tui.dashboard.saving import Saver
+from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import Selection
 from tui.dashboard.shortcuts import Shortcuts
 from tui.dashboard.state import DashboardState
-from tui.dashboard.stepping.controls import StepControls
+from tui.dashboard.stepping.controls import StepModeControls
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, apply_appearance_options, initial_appearance
 from tui.keys import BOUND, KEYS, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action
-from tui.recording.timeline import FactTimeline, is_drawable
+from tui.recording.timeline import FactTimeline, has_state_to_draw
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.help import paint_help
@@ -101,17 +101,17 @@ class MasterlessApp(App[int]):
         appearance = initial_appearance(options.appearance, environ)
         self.state = state = DashboardState(Selection(screen=options.screen), appearance)
         self.feed = feed = FactFeed(now, clockwork, timeline)
-        self.keys = keys = KeyControls(state, feed, options)
+        self.keys = keys = KeyValueControls(state, feed, options)
         self.faults = faults = create_fault_queue(
             state, feed, needs_confirmation=options.inspected_cluster
         )
-        self.steps = StepControls(state, feed, keys, options.steps)
+        self.steps = StepModeControls(state, feed, keys, options.steps)
         self.steps.on_undo = lambda view: self.reset_history(view, keep_marks_until=view.at)
         self.compare = CompareController(state.request_repaint, state.show_notice)
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
         self._widget = FrameView(appearance)
-        self._saver = Saver(state.show_notice)
+        self._saver = CaptureSaver(state.show_notice)
         self.shortcuts = Shortcuts(
             self, options, state, feed, keys, faults, self.pointer, self.command_line, self.compare,
             self._saver, self._widget.screenshot_svg,
@@ -122,7 +122,7 @@ class MasterlessApp(App[int]):
         self._begin = begin
         self._source: asyncio.Task[None] | None = None
         self._leaving: asyncio.Task[None] | None = None
-        self._final_state: FinalState | None = None
+        self._final_state: ShutdownSnapshot | None = None
         """The state that is shown during shutdown, so that stopping nodes don't look like failures."""
 
     def get_default_screen(self) -> Screen[None]:
@@ -252,7 +252,7 @@ class MasterlessApp(App[int]):
             for y, line in enumerate(wrap(message, width)[:height]):
                 frame.text(0, y, line)
             return frame
-        if not is_drawable(scene.view):
+        if not has_state_to_draw(scene.view):
             stage = startup_progress_text(self.options, scene.view)
             return paint_startup_screen(scene, width, height, stage, self.options.starting_nodes)
         screen = self.state.selection.screen
@@ -384,7 +384,7 @@ class MasterlessApp(App[int]):
         owns_faults = self.faults.injector is not None and not self.options.remote
         self.state.show_notice(self.faults.exit_notice if owns_faults else DISCONNECTING)
         self.state.closing = True
-        self._final_state = FinalState(*self.feed.shown_view_and_time())
+        self._final_state = ShutdownSnapshot(*self.feed.shown_view_and_time())
         self._leaving = asyncio.create_task(self._stop_and_exit(), name="leave")
 
     async def _stop_and_exit(self) -> None:

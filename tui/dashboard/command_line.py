@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from cluster.values.steps import StepCommand
 from tui.commands import (
+    AddTimelineMark,
     ExplainTerm,
     GetKey,
     InjectFault,
     InvalidCommandError,
-    MarkMoment,
     ParsedCommand,
     PressKey,
     PutKey,
@@ -23,16 +23,16 @@ from tui.commands import (
     ShowNode,
     ShowRoom,
     completions,
-    latest_time_of_day_us,
     parse_command,
+    time_of_day_to_timestamp_us,
 )
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.feed import FactFeed
-from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.key_operations import READ_ONLY
 from tui.dashboard.selection import Selection, open_screen
 from tui.dashboard.state import DashboardState
-from tui.dashboard.stepping.controls import StepControls
+from tui.dashboard.stepping.controls import StepModeControls
 from tui.draw.themes import AppearanceOptions
 from tui.keys import BY_ACTION
 from tui.line_editor import LINE_MAX, LineEditor, TypedLine
@@ -48,13 +48,15 @@ EMPTY_VALUE: Final = 'Nothing was written. To write an empty value, use :put KEY
 class CommandHost(Protocol):
     """The operations of the Textual app that commands call."""
 
-    steps: StepControls
+    steps: StepModeControls
 
     def perform_action(self, action: Action) -> None: ...
     def change_appearance(self, options: AppearanceOptions) -> None: ...
 
 
-def _selection_after(command: ShowNode | ShowRoom | ExplainTerm, selection: Selection) -> Selection:
+def _selection_after_command(
+    command: ShowNode | ShowRoom | ExplainTerm, selection: Selection
+) -> Selection:
     match command:
         case ShowNode(node):
             return replace(open_screen(selection, "node"), selected=node)
@@ -73,7 +75,7 @@ class CommandLine:
         self,
         state: DashboardState,
         feed: FactFeed,
-        keys: KeyControls,
+        keys: KeyValueControls,
         faults: FaultQueue,
         host: CommandHost,
     ) -> None:
@@ -198,7 +200,7 @@ class CommandLine:
             case InjectFault(order, nodes, amount):
                 self._faults.submit_fault(order, self._feed.view, *nodes, amount=amount)
             case ShowNode() | ShowRoom() | ExplainTerm():
-                self._state.selection = _selection_after(command, self._state.selection)
+                self._state.selection = _selection_after_command(command, self._state.selection)
             case ShowKey() | PutKey() | GetKey() | Quorums():
                 self._run_key_command(command)
             case StepCommand():
@@ -209,7 +211,7 @@ class CommandLine:
                 self._state.show_notice(self._set_speed(times))
             case SetFilter(text):
                 self._set_filter(text)
-            case MarkMoment(word):
+            case AddTimelineMark(word):
                 _, displayed_us = self._feed.shown_view_and_time()
                 at = displayed_us if self._mark_time is None else self._mark_time
                 self._state.show_notice(self._feed.playback.add_mark(at, word))
@@ -229,7 +231,7 @@ class CommandLine:
 
     def _seek_to_time_of_day(self, second_of_day: float) -> None:
         now = self._feed.live_time()
-        time_us = latest_time_of_day_us(second_of_day, now, self._state.zone_us)
+        time_us = time_of_day_to_timestamp_us(second_of_day, now, self._state.zone_us)
         if notice := self._feed.playback.seek(time_us, now):
             self._state.show_notice(notice)
 

@@ -69,7 +69,7 @@ class CompareController:
             self._show_notice(f"Wait until {self.state.playing} has finished.")
             return
         schedule, seed = self.state.chosen, next_seed(self.state)
-        self.state = mark_started(self.state)
+        self.state = with_run_started(self.state)
         self._task = asyncio.create_task(self._run_schedule(schedule, seed), name="compare")
 
     async def _run_schedule(self, schedule: ScheduleName, seed: int) -> None:
@@ -81,12 +81,12 @@ class CompareController:
         except OSError as error:
             problem = f"cannot start a simulation worker ({error.strerror})"
         finally:
-            self.state = mark_ended(self.state, problem)
+            self.state = with_run_ended(self.state, problem)
             self._task = None
             self._changed()
 
     def _on_result(self, comparison: Comparison) -> None:
-        self.state = with_comparison(self.state, comparison)
+        self.state = with_comparison_result(self.state, comparison)
         self._changed()
 
     async def stop(self) -> None:
@@ -145,7 +145,7 @@ def next_seed(state: CompareState) -> int:
     return result.seed + 1
 
 
-def mark_started(state: CompareState) -> CompareState:
+def with_run_started(state: CompareState) -> CompareState:
     """Return a copy of the Compare tab's state in which the selected fault schedule is running.
     That schedule's previous result is cleared.
     """
@@ -153,12 +153,12 @@ def mark_started(state: CompareState) -> CompareState:
     return replace(state, playing=state.chosen, found=results, error="")
 
 
-def with_comparison(state: CompareState, comparison: Comparison) -> CompareState:
+def with_comparison_result(state: CompareState, comparison: Comparison) -> CompareState:
     """Return a copy of the Compare tab's state that includes `comparison`, the results so far for
     one fault schedule.
     """
     return replace(state, found={**state.found, comparison.schedule: comparison})
 
 
-def mark_ended(state: CompareState, error: str = "") -> CompareState:
+def with_run_ended(state: CompareState, error: str = "") -> CompareState:
     return replace(state, playing=None, error=error)

@@ -13,9 +13,9 @@ from cluster.facts import Fact
 from cluster.runtime import clock
 from tui.fold.fold import fold
 from tui.names import Action
-from tui.recording.playback import Notice, TimelineView
+from tui.recording.playback import Notice, PlaybackController
 from tui.recording.timeline import FactTimeline
-from tui.status.state.observed import live_view_time
+from tui.status.state.observed import time_to_display
 from tui.view.model import ClusterView, Simulated
 
 ViewClock = Callable[[ClusterView], int]
@@ -26,7 +26,7 @@ def live_time_us(view: ClusterView) -> int:
     """Return the current time for a live dashboard. This is the wall-clock time, unless the latest
     event has a later timestamp or the route to the cluster is down.
     """
-    return live_view_time(view, clock.now())
+    return time_to_display(view, clock.now())
 
 
 class SimulationClock(Protocol):
@@ -77,7 +77,7 @@ KEY_MARK: Final = "key"
 """The kind of the timeline marks of the user's reads and writes."""
 
 
-class FinalState(Struct, frozen=True):
+class ShutdownSnapshot(Struct, frozen=True):
     """The state that stays on the screen during shutdown."""
 
     view: ClusterView
@@ -92,7 +92,7 @@ class FactFeed:
     ) -> None:
         self.facts: deque[Fact] = deque()
         self.view = ClusterView()
-        self.playback = TimelineView(timeline)
+        self.playback = PlaybackController(timeline)
         self.simulation = simulation
         self.ended = False
         """Whether the source has delivered its last fact."""
@@ -122,4 +122,4 @@ class FactFeed:
             m for m in marks if m.kind == "user" or (m.kind == KEY_MARK and m.t <= keep_marks_until)
         ]
         self.facts.clear()
-        self.view, self.playback = view, TimelineView(initial_view=view, kept_marks=kept)
+        self.view, self.playback = view, PlaybackController(initial_view=view, kept_marks=kept)

@@ -16,7 +16,7 @@ from tui.dashboard.feed import (
 from tui.dashboard.key_inspector import KeyInspector
 from tui.dashboard.key_operations import (
     READ_ONLY,
-    KeyOperations,
+    KeyOperationRunner,
     choose_coordinator,
     validation_error,
 )
@@ -31,13 +31,13 @@ from tui.view.key_operation import KeyOperation, Quorums, describe_operation, ti
 LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
 
 
-class KeyControls:
+class KeyValueControls:
     def __init__(self, state: DashboardState, feed: FactFeed, options: DashboardOptions) -> None:
         self._state, self._feed = state, feed
         self.followed_key = ""
         self.quorums = Quorums()
         self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
-        self.operations = KeyOperations(options.store, self._on_operation)
+        self.operations = KeyOperationRunner(options.store, self._on_operation)
 
     def track_key(self, key: str) -> None:
         """Select a stored key for all screens to track."""
@@ -46,14 +46,14 @@ class KeyControls:
         trace = replace(self._state.selection.look, story=None, step=None, only=None)
         self._state.selection = replace(self._state.selection, partition=None, look=trace)
 
-    def set_quorums(self, chosen: Quorums) -> None:
+    def set_quorums(self, quorums: Quorums) -> None:
         """Set the quorums of the user's later reads and writes, and say what they guarantee."""
         view = self._feed.view
-        problem = READ_ONLY if self.operations.store is None else quorum_error(view, chosen)
-        if problem or (rule := quorum_rule(view, chosen)) is None:
+        problem = READ_ONLY if self.operations.store is None else quorum_error(view, quorums)
+        if problem or (rule := quorum_rule(view, quorums)) is None:
             self._state.show_notice(problem)
             return
-        self.quorums = chosen
+        self.quorums = quorums
         self._state.show_notice(rule.summary)
 
     def submit_operation(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:

@@ -22,14 +22,14 @@ from cluster.values.versions import ReplicaJson
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.status.details.key_detail import (
-    key_hash_partition_owners,
+    key_hash_partition_and_owners,
     query_unavailable_reason,
     recently_used_keys,
 )
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.key_inspection import Inspection, KeyCopy, KeyReadResult
+from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult
 from tui.view.model import ClusterView, NodeView
 
 ROUND_S: Final = 1.0
@@ -58,7 +58,7 @@ class KeyInspector:
     def __init__(
         self, on_change: Callable[[], None], read_replicas: ReadReplicas | None = None
     ) -> None:
-        self.seen = Inspection()
+        self.seen = KeyInspection()
         self._changed = on_change
         self._read_replicas = read_replicas
         self.refusal = ""
@@ -95,7 +95,7 @@ class KeyInspector:
         if key != self.seen.key:
             self._cancel_polling()
             offered = offered if key in offered else (key, *offered)[:OFFERED_MAX]
-            self.seen = Inspection(key, why_not=self.seen.why_not, offered=offered)
+            self.seen = KeyInspection(key, why_not=self.seen.why_not, offered=offered)
         self._changed()
 
     def adjacent_key(self, step: int) -> str:
@@ -173,7 +173,7 @@ class KeyInspector:
             )
 
             key = highlighted_key(scene) or next(iter(recently_used_keys(scene.view.trace, 1)), "")
-            self.seen = Inspection(key, self.seen.typing, self.seen.why_not)
+            self.seen = KeyInspection(key, self.seen.typing, self.seen.why_not)
         self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
 
     def _cancel_polling(self) -> None:
@@ -189,7 +189,7 @@ class KeyInspector:
     async def _poll_repeatedly(self, key: str) -> None:
         while self.seen.key == key:
             view = self._view
-            _, _, owners = key_hash_partition_owners(key, common_ring(view.nodes, view.at))
+            _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, view.at))
             nodes = [node for node in view.nodes.values() if not node.departed]
             nodes.sort(key=lambda node: node.name not in owners)
             if self._read_replicas is not None:

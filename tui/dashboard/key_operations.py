@@ -1,7 +1,7 @@
 """Runs the reads and writes that the user enters, one at a time and in order.
 
 A dashboard can write only if it was given a `KeyStore`. Requests from browser viewers pass through
-`KeyOperations.perform` in the dashboard's own process, so the same checks apply to them.
+`KeyOperationRunner.perform` in the dashboard's own process, so the same checks apply to them.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
-from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.stale_reads import annotate_stale_read
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.view.key_operation import KeyOperation, KeyStore
 from tui.view.model import ClusterView
 
@@ -45,7 +45,7 @@ def choose_coordinator(
     running = {n.name: n for n in view.nodes.values() if n.process != "gone" and not n.departed}
     if selected in running:
         return selected
-    _, _, replicas = key_hash_partition_owners(key, common_ring(view.nodes, now))
+    _, _, replicas = key_hash_partition_and_owners(key, most_common_ring(view.nodes, now))
     candidates = [name for name in (*replicas, *running) if name in running]
     healthy = (n for n in candidates if running[n].process != "paused" and not is_isolated(view, n))
     return next(healthy, candidates[0] if candidates else None)
@@ -66,7 +66,7 @@ def validation_error(operation: KeyOperation) -> str:
     return ""
 
 
-class KeyOperations:
+class KeyOperationRunner:
     """Runs a dashboard's reads and writes one at a time. `on_change` is called when an operation
     starts and when it ends.
     """

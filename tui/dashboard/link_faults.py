@@ -30,7 +30,7 @@ PeersByNode = Mapping[NodeId, tuple[NodeId, ...]]
 _ActiveCut = tuple[str, PeersByNode, Direction]
 
 
-class LinkFaults:
+class LinkFaultInjector:
     """Cuts and heals network links in a running cluster, for `inspect --faults`. `view` returns the
     current view of the cluster.
     """

@@ -24,7 +24,7 @@ from tui.draw.themes import (
     IDLE_US,
 )
 from tui.names import ScreenName
-from tui.recording.timeline import is_drawable
+from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS
 from tui.status.state.system import engine_info
@@ -126,7 +126,7 @@ class FramePacer:
     def mark_frame_painted(self) -> None:
         self._state.dirty = self._facts_since_paint = False
         self._painted, self._painted_at = self._feed.view, clock.now()
-        if not self._first_picture_at and is_drawable(self._painted):
+        if not self._first_picture_at and has_state_to_draw(self._painted):
             self._first_picture_at = self._painted_at
 
     def preload_screen_modules(self) -> None:
@@ -182,7 +182,7 @@ def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
         and not any(map(_is_detecting_failure, view.incidents))
         and (
             view.incidents is painted.incidents
-            or _incident_stages_change_key(view) == _incident_stages_change_key(painted)
+            or _incident_fingerprints(view) == _incident_fingerprints(painted)
         )
     )
 
@@ -192,6 +192,6 @@ def _is_detecting_failure(incident: Incident) -> bool:
     return is_open and not incident.ended
 
 
-def _incident_stages_change_key(view: ClusterView) -> list[tuple[int, int, bool]]:
+def _incident_fingerprints(view: ClusterView) -> list[tuple[int, int, bool]]:
     stages = (stage for incident in view.incidents for stage in incident.stages)
     return [(stage.began, stage.ended, stage.skipped) for stage in stages]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Button, ClickRegion, Frame, ScreenLink, TermPosition, TimeRange
+from tui.draw.frame import Button, ClickRegion, Frame, GlossaryTermPosition, ScreenLink, TimeRange
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
@@ -14,13 +14,13 @@ from tui.status.details.key_detail import KEY_TARGET, truncate_key
 from tui.status.stories.story import TraceFilter
 
 if TYPE_CHECKING:
-    from tui.screens.sheets.explanation import ExplainedWord
+    from tui.screens.sheets.explanation import GlossaryWord
 
 from collections.abc import Callable
 
 from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import FactFeed
-from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.selection import (
     PAGE_ROWS,
     TRAIL_MAX,
@@ -55,7 +55,7 @@ class LinkNavigator:
         self,
         state: DashboardState,
         feed: FactFeed,
-        keys: KeyControls,
+        keys: KeyValueControls,
         compare: CompareController,
         perform: Callable[[Action], None],
     ) -> None:
@@ -72,9 +72,9 @@ class LinkNavigator:
         """The links of the last frame, including those that a sheet covers."""
         self._explaining = False
         """Whether terms are being explained. Tab then cycles through the terms."""
-        self._words: list[ExplainedWord] = []
+        self._words: list[GlossaryWord] = []
         """The explainable terms of the last frame."""
-        self._word: ExplainedWord | None = None
+        self._word: GlossaryWord | None = None
         self._word_on: ScreenName = "home"
         """The screen on which the focused term was selected."""
 
@@ -118,9 +118,9 @@ class LinkNavigator:
         screen = self._state.selection.screen
         self._words = words = explanation.find_glossary_words(frame, screen)
         for y in range(1, body_box(frame.width, frame.height).bottom) if self._explaining else ():
-            frame.add_hitbox(0, y, frame.width, 1, TermPosition(-1, y))
+            frame.add_hitbox(0, y, frame.width, 1, GlossaryTermPosition(-1, y))
         for word in words if self._explaining else ():
-            frame.add_hitbox(word.x, word.y, word.width, 1, TermPosition(word.x, word.y))
+            frame.add_hitbox(word.x, word.y, word.width, 1, GlossaryTermPosition(word.x, word.y))
         if focused is not None:
             title, text = explanation.text_and_explanation_at(frame, self._scene, words, focused)
             keys = "enter: go there   tab: next" + ("   e: close" if self._explaining else "")
@@ -147,7 +147,7 @@ class LinkNavigator:
     def _focus_adjacent_term(self, step: int) -> None:
         """Focus the first occurrence of the next or previous term."""
         self._focus = None
-        first: dict[int, ExplainedWord] = {}
+        first: dict[int, GlossaryWord] = {}
         for word in self._words:
             first.setdefault(id(word.explanation), word)
         term_ids = list(first)
@@ -224,7 +224,7 @@ class LinkNavigator:
                 self._seek(target.time_at_column(x - hit.x, hit.width))
             case ScreenLink() if self._explaining:
                 self._focus = target
-            case TermPosition(_, y):
+            case GlossaryTermPosition(_, y):
                 nearest = [word for word in self._words if word.y == y]
                 if not nearest:
                     self._state.show_notice(NO_TERM)

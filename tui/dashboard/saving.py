@@ -131,7 +131,7 @@ async def save_recording_file(
     return path
 
 
-class Saver:
+class CaptureSaver:
     """Saves screenshots (`S`) and recordings (`R`), and reports the result as a notice."""
 
     def __init__(self, show_notice: Callable[[str], None]) -> None:

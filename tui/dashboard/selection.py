@@ -21,7 +21,7 @@ from tui.scene import Scene
 from tui.status.details.applications import adjacent_application
 from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
 from tui.status.details.room_lanes import adjacent_room
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.observed import adjacent_ring_name, ring_to_display
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
@@ -137,7 +137,10 @@ def _select_left_or_right(
         case "key":
             return replace(selection, selected=_adjacent_node(selection, view, step))
         case "ring":
-            named, ring = ring_to_display(view, now, selection.ring), common_ring(view.nodes, now)
+            named, ring = (
+                ring_to_display(view, now, selection.ring),
+                most_common_ring(view.nodes, now),
+            )
             count = len(named.layout.ends) if named else ring.partitions if ring else 0
             if not count:
                 return selection

@@ -15,15 +15,15 @@ from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import (
     FactFeed,
 )
-from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.key_operations import choose_coordinator
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import LinkNavigator
-from tui.dashboard.saving import Saver
+from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import apply_shortcut, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import BY_ACTION, Host, is_available, node_to_restart, undo_fault_action
+from tui.keys import BY_ACTION, DashboardHost, is_available, node_to_restart, undo_fault_command
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import PlaybackCommand
 from tui.status.state.system import engine_info
@@ -35,16 +35,16 @@ MOVES: Final[dict[Action, PlaybackCommand]] = {move: move for move in get_args(P
 
 @dataclass
 class Shortcuts:
-    host: Host
+    host: DashboardHost
     options: DashboardOptions
     state: DashboardState
     feed: FactFeed
-    keys: KeyControls
+    keys: KeyValueControls
     faults: FaultQueue
     pointer: LinkNavigator
     command_line: CommandLine
     compare: CompareController
-    saver: Saver
+    saver: CaptureSaver
     screenshot: Callable[[str], str]
     """Returns the displayed frame as an SVG image with the given title."""
     _replay: SlowMotionReplay = field(default_factory=SlowMotionReplay)
@@ -85,7 +85,7 @@ class Shortcuts:
         ):
             return
         order = (
-            undo_fault_action(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
+            undo_fault_command(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
         )
         self.faults.submit_fault(order, self.feed.view, *((selected,) if selected else ()))
 

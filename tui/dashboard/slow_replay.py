@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.config import TimeUs
-from tui.recording.playback import Notice, Player, TimelineView
+from tui.recording.playback import Notice, PlaybackController, Player
 from tui.status.stories.last_failure import FAILURE_MARKS, last_failure_time
 from tui.view.model import ClusterView
 
@@ -22,7 +22,7 @@ class SlowMotionReplay:
         """The position in a recording from which the replay was started."""
         self._failure = 0
 
-    def start(self, playback: TimelineView, live_view: ClusterView, now: int) -> Notice:
+    def start(self, playback: PlaybackController, live_view: ClusterView, now: int) -> Notice:
         """Start a slow-motion replay from just before the last node failure. Return a message for
         the user.
         """
@@ -41,7 +41,7 @@ class SlowMotionReplay:
             f"Replaying the last failure at {playback.player.speed_label} speed. Press L to return."
         )
 
-    def try_restore_position(self, playback: TimelineView) -> bool:
+    def try_restore_position(self, playback: PlaybackController) -> bool:
         """End the slow-motion replay by restoring the previous playback position in the recording.
         Return False if no position was saved.
         """
@@ -51,7 +51,7 @@ class SlowMotionReplay:
         return origin is not None
 
     def _find_failure_time(
-        self, playback: TimelineView, live_view: ClusterView, now: int
+        self, playback: PlaybackController, live_view: ClusterView, now: int
     ) -> TimeUs | None:
         """Return the time of the failure to replay, or None. For a live cluster, this is the latest
         failure. For a recording, it is the last failure before the playback position, or else the

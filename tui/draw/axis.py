@@ -1,6 +1,6 @@
 """Axes that map times and values to cells.
 
-`TimeAxis` is linear. `TimeAxisWithBreaks` omits idle periods and marks each omission. `StepAxis` gives
+`TimeAxis` is linear. `TimeAxisWithBreaks` omits idle periods and marks each omission. `EventOrderAxis` gives
 each event its own row, regardless of the time between events. `ValueAxis` is the vertical axis of a
 chart.
 """
@@ -171,7 +171,7 @@ def _gap_indexes_to_omit(gaps_us: list[int], count_max: int) -> set[int]:
     return cut
 
 
-class StepAxis(Struct, frozen=True):
+class EventOrderAxis(Struct, frozen=True):
     """An axis that gives each event the same space, regardless of the time between events."""
 
     times: tuple[int, ...]

@@ -22,11 +22,11 @@ from tui.draw.node_layout import (
     find_free_box_near,
     nearby_boxes,
     netsplit_dividers,
-    overlaps,
+    overlaps_any,
     spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingGeometry, Segment, draw_ring, segment_label_boxes
+from tui.draw.ring_band import Arc, RingGeometry, RingSegment, draw_ring, segment_label_boxes
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
@@ -84,7 +84,7 @@ class ClusterDiagram(NamedTuple):
     pin: RingMarker | None = None
     links: tuple[tuple[str, str], ...] = ()
     arrows: tuple[Arrow, ...] = ()
-    segments: tuple[Segment, ...] = ()
+    segments: tuple[RingSegment, ...] = ()
     """The parts into which the band is cut, in clockwise order."""
     glyphs: GlyphSet = "braille"
     colour: bool = True
@@ -108,7 +108,7 @@ def _caption_positions(
     return [
         box
         for box in nearby_boxes(preferred, preferred.width // 2 + 4, 3)
-        if dist(_centre(box), centre) > radius and not overlaps(box, near, 3)
+        if dist(_centre(box), centre) > radius and not overlaps_any(box, near, 3)
     ]
 
 
@@ -152,7 +152,7 @@ class _ClusterPainter:
             return False
         if not over_ring and "".join(frame.chars[box.y][max(0, box.x - 1) : box.right + 1]).strip():
             return False
-        return not overlaps(box, self.reserved, 1)
+        return not overlaps_any(box, self.reserved, 1)
 
     def _place_label(
         self, text: str, candidates: Iterable[Box], style: CellStyle, *, over_ring: bool = False
@@ -185,7 +185,7 @@ class _ClusterPainter:
         for rightward, label in product((preferred, not preferred), marker.labels):
             text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
             box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
-            if not overlaps(box, margins, 1) and self._place_label(
+            if not overlaps_any(box, margins, 1) and self._place_label(
                 text, [box], ink, over_ring=True
             ):
                 break
@@ -195,7 +195,9 @@ class _ClusterPainter:
             label = marker.labels[-1]
             home = Box(x - len(label) // 2, y, len(label), 1)
             places = (
-                box for box in nearby_boxes(home, len(label), 5) if not overlaps(box, margins, 1)
+                box
+                for box in nearby_boxes(home, len(label), 5)
+                if not overlaps_any(box, margins, 1)
             )
             self._place_label(label, places, CellStyle("accent", bold=True))
         if marker.caption:
@@ -236,7 +238,7 @@ class _ClusterPainter:
             free = (
                 b
                 for b in boxes
-                if self._is_unoccupied(b) and not overlaps(b, (p for _, p in places), 1)
+                if self._is_unoccupied(b) and not overlaps_any(b, (p for _, p in places), 1)
             )
             if (box := next(free, None)) is None:
                 return
@@ -421,18 +423,18 @@ def _trim_to_arrowhead(route: Polyline) -> Polyline:
     return route if end is None else (*route[: end + 1], (route[end][0], route[end + 1][1]))
 
 
-def _parabola_points(start: Point, end: Point, bend: float) -> list[Point]:
+def _parabola_points(start: Point, end: Point, bend_dots: float) -> list[Point]:
     """Return points along a parabola from `start` to `end`, about one braille dot apart.
 
-    The middle of the parabola is `bend` dots to the right of the straight line.
+    The middle of the parabola is `bend_dots` dots to the right of the straight line.
     """
     dx, dy = end[0] - start[0], end[1] - start[1]
     length = hypot(dx, dy) or 1.0
-    steps = int(length + 1.5 * abs(bend)) + 1
+    steps = int(length + 1.5 * abs(bend_dots)) + 1
     points: list[Point] = []
     for step in range(steps + 1):
         t = step / steps
-        aside = 4 * t * (1 - t) * bend / length
+        aside = 4 * t * (1 - t) * bend_dots / length
         points.append((start[0] + dx * t - dy * aside, start[1] + dy * t + dx * aside))
     return points
 
@@ -460,13 +462,13 @@ def _route_arrow(
         for point in _parabola_points(_centre(source), _centre(target), bend):
             cell = Box(*_cell_at(point), 1, 1)
             if cell not in cells:
-                if message_lost and overlaps(cell, netsplit_dividers(area)):
+                if message_lost and overlaps_any(cell, netsplit_dividers(area)):
                     break
-                cells[cell] = not overlaps(cell, (source, target))
+                cells[cell] = not overlaps_any(cell, (source, target))
             if cells[cell]:
                 points.append(point)
         path = [cell for cell, visible in cells.items() if visible]
-        faults = sum(overlaps(cell, others) or not area.contains(cell) for cell in path)
+        faults = sum(overlaps_any(cell, others) or not area.contains(cell) for cell in path)
         faults += max(0, _ARROW_CELLS_MIN - len(path))
         routes.setdefault(faults, tuple(points))
         if not faults:

@@ -39,12 +39,12 @@ class LayoutArea(NamedTuple):
     rotation: float = 0.0
     """Position of the first node, as a fraction of the distance between two nodes."""
 
-    def polar_to_point(self, turns: float, radius_fraction: float) -> Point:
+    def polar_to_point(self, angle_turns: float, radius_fraction: float) -> Point:
         """Return a position in dots. `radius_fraction` is 0 at the centre and 1 at the edge."""
         across = self.radius if self.enclosed else min(self.width, 1.5 * self.radius)
         return (
-            self.width * DOTS_X / 2 + radius_fraction * across * sin(turns * tau),
-            self.height * DOTS_Y / 2 - radius_fraction * self.radius * cos(turns * tau),
+            self.width * DOTS_X / 2 + radius_fraction * across * sin(angle_turns * tau),
+            self.height * DOTS_Y / 2 - radius_fraction * self.radius * cos(angle_turns * tau),
         )
 
     def contains(self, box: Box) -> bool:
@@ -73,7 +73,7 @@ class LayoutArea(NamedTuple):
         return 0.5 + (sector_index + (fraction if sector_index else 1 - fraction)) / len(self.sides)
 
 
-def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
+def overlaps_any(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
     """Return whether a box overlaps any box in `others`. The box is first widened by `gap` columns
     on each side.
     """
@@ -102,7 +102,7 @@ def netsplit_dividers(area: LayoutArea) -> tuple[Box, ...]:
         for step in range(int(area.radius) - 1):
             x, y = area.polar_to_point(0.5 + side / len(area.sides), step / area.radius)
             cells[Box(int((x + 0.01) // DOTS_X), int(y // DOTS_Y), 1, 1)] = None
-    return label, *(cell for cell in cells if not overlaps(cell, [label]))
+    return label, *(cell for cell in cells if not overlaps_any(cell, [label]))
 
 
 @lru_cache(maxsize=16)
@@ -135,9 +135,9 @@ def _separate_touching_boxes(area: LayoutArea, boxes: tuple[Box, ...]) -> tuple[
     placed, roomy = list(boxes), area._replace(radius=area.radius + DOTS_X)
     for index, box in enumerate(boxes):
         others = placed[:index] + placed[index + 1 :]
-        if box.height == 1 and overlaps(box, others, 1):
+        if box.height == 1 and overlaps_any(box, others, 1):
             moves = (box._replace(x=box.x + dx) for dx in (1, -1))
-            free = (b for b in moves if not overlaps(b, (*others, *netsplit_dividers(area)), 1))
+            free = (b for b in moves if not overlaps_any(b, (*others, *netsplit_dividers(area)), 1))
             placed[index] = next(filter(roomy.contains, free), box)
     return tuple(placed)
 
@@ -166,7 +166,7 @@ def _place_boxes_on_circle(
         taken = list(walls)
         for turn, distance in zip(angles, distances, strict=True):
             box = _box_at(area.polar_to_point(turn, distance), width, height)
-            if not area.contains(reserved(box)) or overlaps(reserved(box), taken):
+            if not area.contains(reserved(box)) or overlaps_any(reserved(box), taken):
                 break
             boxes.append(box)
             taken.append(reserved(box))
@@ -220,7 +220,7 @@ def find_free_box_near(
     """
     home = _box_at(point, width, 1)
     for box in nearby_boxes(home, width + 2, 3):
-        free = area.contains(box) and not overlaps(box, occupied, gap)
+        free = area.contains(box) and not overlaps_any(box, occupied, gap)
         if free and area.sector_index_of(box) == area.sector_index_of(home):
             return box
     return None

@@ -95,7 +95,7 @@ def first_fitting(variants: Sequence[str], width: int) -> str:
     return ""
 
 
-def muted_legend(*notes: str) -> list[StyledText]:
+def dim_legend_entries(*notes: str) -> list[StyledText]:
     """Return a legend entry in the muted colour for each note that isn't empty."""
     return [[(note, "muted")] for note in notes if note]
 

@@ -52,7 +52,7 @@ class Arc(NamedTuple):
     priority: int = 0
 
 
-class Segment(NamedTuple):
+class RingSegment(NamedTuple):
     """A partition or a range. It starts at the fraction `start` of the full circle, and ends where
     the next segment starts.
     """
@@ -91,12 +91,12 @@ class RingGeometry(NamedTuple):
     def centre(self) -> Point:
         return self.width * DOTS_X / 2, self.height * DOTS_Y / 2
 
-    def cell_at(self, turns: float) -> CellXY:
+    def cell_at(self, angle_turns: float) -> CellXY:
         """Return the cell at a position on the ring, halfway between its inner and outer edge.
-        `turns` is a fraction of the full circle.
+        `angle_turns` is a fraction of the full circle.
         """
         (x, y), radius = self.centre, self.radius - self.thickness / 2
-        x, y = x + radius * sin(turns * tau), y - radius * cos(turns * tau)
+        x, y = x + radius * sin(angle_turns * tau), y - radius * cos(angle_turns * tau)
         return int(x // DOTS_X), int(y // DOTS_Y)
 
 
@@ -184,7 +184,9 @@ def _dot_masks_with_gaps(ring: RingGeometry, gap_angles: tuple[float, ...]) -> d
 
 
 @lru_cache(maxsize=16)
-def segment_label_boxes(width: int, height: int, segments: tuple[Segment, ...]) -> tuple[Box, ...]:
+def segment_label_boxes(
+    width: int, height: int, segments: tuple[RingSegment, ...]
+) -> tuple[Box, ...]:
     """Return the place of each segment's mark, outside a band with a margin of one row. The result
     is empty unless every mark fits beside its segment.
     """
@@ -221,7 +223,7 @@ def draw_ring(
     geometry: RingGeometry,
     arcs: tuple[Arc, ...],
     glyphs: GlyphSet,
-    segments: tuple[Segment, ...] = (),
+    segments: tuple[RingSegment, ...] = (),
 ) -> Frame:
     """Return a cached frame with the ring of partitions. The marks need a band with a margin."""
     frame, cells = Frame(geometry.width, geometry.height), _ring_cells(geometry)

@@ -21,14 +21,14 @@ from tui.engines.checks import (
     check_missing_members,
     check_versions,
     partial_polling_findings,
-    unknown_addresses,
+    unidentified_seed_addresses,
 )
-from tui.engines.errors import PollError, SystemWording, classify_connection_error
+from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 from tui.engines.findings import (
     CandidateFinding,
-    FindingTracker,
-    mark_clients_served,
+    FindingDebouncer,
     unknown_address_finding,
+    with_clients_served_flag,
 )
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
@@ -39,7 +39,7 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     info: EngineInfo
     """The system's name, its metrics and its traits. Each poll fills in `every_us`."""
-    terms: SystemWording
+    terms: ErrorMessageTerms
     schedule = Schedule()
     every_s = schedule.fast_s
     """Seconds between two polls after a change."""
@@ -47,7 +47,7 @@ class PollingAdapter(ABC, Generic[Reply]):
     def __init__(self, addresses: Iterable[Address]) -> None:
         self.poller: Poller[Reply] = Poller(self, addresses, self.schedule)
         self.every_s = self.schedule.fast_s
-        self._tracker = FindingTracker()
+        self._tracker = FindingDebouncer()
         self._diagnoses: list[object] = []
 
     # --- Methods that a subclass provides ----------------------------------------------------------
@@ -88,7 +88,7 @@ class PollingAdapter(ABC, Generic[Reply]):
         """
         rows = {name: self.describe(reply) for name, reply in replies.items()}
         yield from check_missing_members(rows, errors)
-        if addresses := unknown_addresses(self.poller.endpoints):
+        if addresses := unidentified_seed_addresses(self.poller.endpoints):
             yield CandidateFinding(unknown_address_finding(self.terms.server, addresses), SETTLE_US)
         yield from check_versions({name: row.engine for name, row in rows.items()})
 
@@ -133,7 +133,7 @@ class PollingAdapter(ABC, Generic[Reply]):
             {row.name: row for row in rows},
             {name: error.detail for name, error in errors.items()},
             replace(self.info, every_us=every_us),
-            (*mark_clients_served(findings, candidates), *partial_polling_findings(endpoints)),
+            (*with_clients_served_flag(findings, candidates), *partial_polling_findings(endpoints)),
             unsettled,
             failures={name: error.kind for name, error in errors.items()},
             evidence=self.evidence(replies, errors) if replies else None,

@@ -42,7 +42,7 @@ def check_missing_members(
             yield CandidateFinding(finding)
 
 
-def unknown_addresses(endpoints: Sequence[Endpoint[Reply]]) -> list[Address]:
+def unidentified_seed_addresses(endpoints: Sequence[Endpoint[Reply]]) -> list[Address]:
     """Return the addresses that the user listed, that don't respond, and that don't match any
     member.
 
@@ -64,14 +64,16 @@ def quorum_size(voter_count: int) -> int:
     return voter_count // 2 + 1
 
 
-def lost_quorum_finding(impact: str, voter_count: int, down: Sequence[NodeId]) -> Finding | None:
+def lost_quorum_finding(
+    impact_text: str, voter_count: int, down: Sequence[NodeId]
+) -> Finding | None:
     """Return a finding if the voters that aren't in `down` are too few for a quorum."""
     up = voter_count - len(down)
     if up >= quorum_size(voter_count):
         return None
     short = f"{up} of {voter_count} members {'is' if up == 1 else 'are'} up"
     return Finding(
-        "queries-refused", impact, f"{short}, quorum is {quorum_size(voter_count)}", tuple(down),
+        "queries-refused", impact_text, f"{short}, quorum is {quorum_size(voter_count)}", tuple(down),
         short_cause=short, subcode="no-majority",
     )  # fmt: skip
 

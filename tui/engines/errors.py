@@ -51,7 +51,7 @@ class PollError(Exception):
         """
 
 
-class SystemWording(NamedTuple):
+class ErrorMessageTerms(NamedTuple):
     """The wording that error messages use for one system, such as its server type and address
     scheme.
     """
@@ -90,7 +90,7 @@ def describe_os_error(error: OSError | UnicodeError) -> str:
 
 
 def classify_connection_error(
-    address: str, error: Exception, terms: SystemWording, *, connected: bool = True
+    address: str, error: Exception, terms: ErrorMessageTerms, *, connected: bool = True
 ) -> PollError:
     """Convert a socket, TLS or decoding exception to a `PollError`.
 

@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.json import decode
 
 from cluster.values.members import Address
-from tui.engines.errors import PollError, SystemWording, classify_connection_error
+from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 
 if TYPE_CHECKING:
     from aiohttp import ClientSession
@@ -69,7 +69,7 @@ class HttpClient:
 
     def __init__(
         self,
-        terms: SystemWording,
+        terms: ErrorMessageTerms,
         allowed: Iterable[str],
         tls: ssl.SSLContext | None = None,
         basic_auth: tuple[str, str] | None = None,
@@ -201,7 +201,7 @@ def _wrong_password_error(address: Address) -> PollError:
     return PollError("auth", f"{address} rejected the user name or password")
 
 
-def classify_http_error(address: Address, error: Exception, terms: SystemWording) -> PollError:
+def classify_http_error(address: Address, error: Exception, terms: ErrorMessageTerms) -> PollError:
     """Convert an exception of aiohttp or the operating system to a `PollError`."""
     import aiohttp
 

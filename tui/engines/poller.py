@@ -470,12 +470,12 @@ class Poller(Generic[Reply]):
                 if endpoint is not None and endpoint.reply is None:
                     endpoint.id = peer.id
         if listed:
-            self.forget(
-                e for e in self.endpoints if e.error is not None and _is_obsolete(e, listed)
+            self.stop_polling(
+                e for e in self.endpoints if e.error is not None and _has_left_or_moved(e, listed)
             )
             self._announced = {id_: seen for id_, seen in self._announced.items() if id_ in listed}
 
-    def misrouted_member_and_actual_pairs(
+    def intended_and_reached_endpoints(
         self,
     ) -> Iterator[tuple[Endpoint[Reply], Endpoint[Reply]]]:
         """Yield each member without an endpoint whose announced address leads to another node. The
@@ -488,7 +488,7 @@ class Poller(Generic[Reply]):
                 member.id = id_
                 yield member, working[member.address]
 
-    def forget(self, endpoints: Iterable[Endpoint[Reply]]) -> None:
+    def stop_polling(self, endpoints: Iterable[Endpoint[Reply]]) -> None:
         """Stop polling former members. Addresses that the user listed are always polled."""
         dropped = {endpoint for endpoint in endpoints if not endpoint.listed}
         if dropped:
@@ -529,7 +529,9 @@ def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _is_obsolete(endpoint: Endpoint[Reply], addresses_by_id: Mapping[str, set[Address]]) -> bool:
+def _has_left_or_moved(
+    endpoint: Endpoint[Reply], addresses_by_id: Mapping[str, set[Address]]
+) -> bool:
     """Return whether the endpoint of a failed node is obsolete.
 
     An endpoint is obsolete if the node is not a member. It is also obsolete if it has never

@@ -22,7 +22,7 @@ from cluster.values.members import MemberState, NodeId
 from tui.view.model import NodeView
 
 
-class EventTopic(NamedTuple):
+class EventKindAndNode(NamedTuple):
     """The structured fields of an `EventLine`."""
 
     kind: str
@@ -30,7 +30,7 @@ class EventTopic(NamedTuple):
     amount: int = 0
 
 
-def classify_event(fact: Fact, reporter: NodeView | None) -> EventTopic:
+def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
     """Classify an event for the event log: return its kind and the node that it is about.
 
     The kind defaults to the event's type tag. `reporter` is the state of the reporting node before
@@ -39,31 +39,31 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventTopic:
     payload = fact.payload
     match payload:
         case MemberChanged():
-            return EventTopic(_membership_event_kind(payload, reporter), payload.claim.name)
+            return EventKindAndNode(_membership_event_kind(payload, reporter), payload.claim.name)
         case SuspicionRaised():
-            return EventTopic("suspect", payload.subject)
+            return EventKindAndNode("suspect", payload.subject)
         case SuspicionConfirmed():
-            return EventTopic("confirmed", payload.subject)
+            return EventKindAndNode("confirmed", payload.subject)
         case ProbeMissed():
-            return EventTopic("probe", payload.target)
+            return EventKindAndNode("probe", payload.target)
         case FaultInjected() | FaultHealed():
             scope = "link" if payload.subject == fact.node else "fault"
             action = "begin" if isinstance(payload, FaultInjected) else "end"
-            return EventTopic(f"{scope}.{action}.{payload.kind}", payload.subject)
+            return EventKindAndNode(f"{scope}.{action}.{payload.kind}", payload.subject)
         case RingChanged() if not payload.ring.led:
-            return EventTopic("ring", amount=len(payload.ring.members))
+            return EventKindAndNode("ring", amount=len(payload.ring.members))
         case RingChanged():
-            return EventTopic("slots")
+            return EventKindAndNode("slots")
         case HintStored():
-            return EventTopic("hints.stored", payload.target)
+            return EventKindAndNode("hints.stored", payload.target)
         case HintsDelivered():
-            return EventTopic("hints.delivered", payload.target)
+            return EventKindAndNode("hints.delivered", payload.target)
         case MasterChosen() if payload.master != fact.node:
-            return EventTopic("follows", NodeId(payload.master), amount=payload.term)
+            return EventKindAndNode("follows", NodeId(payload.master), amount=payload.term)
         case OperationFinished():
-            return EventTopic("read.failed" if payload.kind == "get" else "write.failed")
+            return EventKindAndNode("read.failed" if payload.kind == "get" else "write.failed")
         case _:
-            return EventTopic(str(payload.__struct_config__.tag))
+            return EventKindAndNode(str(payload.__struct_config__.tag))
 
 
 def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) -> str:

@@ -366,12 +366,12 @@ def describe_lost_facts(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase 
     return Phrase(f"reported {counted(payload.count, 'fact')} that the dashboard missed", "warn")
 
 
-def describe_unknown_kind(payload: KindUnknown, *_: object) -> Phrase:
+def describe_unknown_event_kind(payload: KindUnknown, *_: object) -> Phrase:
     kind = f"kind {payload.kind}" if payload.kind else "an unnamed kind"
     return Phrase(f"reported a fact of {kind}, which this version doesn't support", "muted")
 
 
-def _has_legacy_explanation(payload: MessageDropped) -> bool:
+def _has_free_text_reason(payload: MessageDropped) -> bool:
     """Return whether the report of a dropped message has its reason as free text in `detail`. Nodes
     of release 0.1 send such text instead of a reason code.
     """
@@ -381,7 +381,7 @@ def _has_legacy_explanation(payload: MessageDropped) -> bool:
 def describe_dropped_message(payload: MessageDropped, *_: object) -> Phrase | None:
     if payload.reason in ("cut", "loss"):
         return None
-    if payload.reason == "foreign" and (payload.code or _has_legacy_explanation(payload)):
+    if payload.reason == "foreign" and (payload.code or _has_free_text_reason(payload)):
         return Phrase(f"rejected a message: {payload.detail}", "warn")
     return Phrase(f"dropped a message from {payload.peer}: {payload.reason}", "warn")
 

@@ -2,7 +2,7 @@
 
 `MemberStateCounts` computes the same results as `tui.status.state.agreement`, but incrementally. Scanning
 the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
-one cell or one row, and `TrackedNodeViews` records which rows were written. Only a column that some
+one cell or one row, and `ChangeTrackingNodeViews` records which rows were written. Only a column that some
 observers lack is evaluated in full. A poll of 200 observers and 300 members, of which 12 join or
 leave each second, is then folded in 0.2 s instead of 1.5 s.
 """
@@ -32,7 +32,7 @@ REMOVED: Final = MemberState.REMOVED
 NOTHING: Final[Mapping[NodeId, Belief]] = {}
 
 
-class TrackedNodeViews(dict[NodeId, NodeView]):
+class ChangeTrackingNodeViews(dict[NodeId, NodeView]):
     """A dictionary of node views that records which entries were written during a batch of facts."""
 
     def __init__(self, rows: Mapping[NodeId, NodeView]) -> None:
@@ -49,7 +49,7 @@ class MemberStateCounts:
     during one call of `fold`.
     """
 
-    def __init__(self, rows: TrackedNodeViews) -> None:
+    def __init__(self, rows: ChangeTrackingNodeViews) -> None:
         self._rows = rows
         self._live: dict[NodeId, Mapping[NodeId, Belief]] = {}
         """The membership row of each live observer, as it was last counted."""
@@ -94,7 +94,7 @@ class MemberStateCounts:
             last = min((rows[name].reported_at for name in self._live), default=now)
             self._silent_at = last + RECENT_US
         for name in changed:
-            self._update_member_flags(name)
+            self._update_agreement_flags(name)
 
     @property
     def running_but_suspected(self) -> frozenset[NodeId]:
@@ -212,7 +212,7 @@ class MemberStateCounts:
         beliefs = (row.get(name) for row in self._live.values())
         return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
 
-    def _update_member_flags(self, name: NodeId) -> None:
+    def _update_agreement_flags(self, name: NodeId) -> None:
         """Recompute three flags for one member: the nodes disagree about its state, most nodes
         consider it suspect or dead, and some nodes don't know it.
         """

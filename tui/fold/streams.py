@@ -95,7 +95,7 @@ def apply_broadcast_event(
     return previous if broadcast is None else _with_broadcast(previous, broadcast)
 
 
-def _broadcast_key(broadcast: Broadcast) -> tuple[str, int, int, int]:
+def _broadcast_id(broadcast: Broadcast) -> tuple[str, int, int, int]:
     """Return a key that identifies a broadcast within its topic. A message that was sent directly
     to each subscriber has no sequence number, so its send time is used.
     """
@@ -104,8 +104,8 @@ def _broadcast_key(broadcast: Broadcast) -> tuple[str, int, int, int]:
 
 
 def _find_broadcast(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | None:
-    name = _broadcast_key(wanted)
-    return next((b for b in broadcasts.get(wanted.topic, ()) if _broadcast_key(b) == name), None)
+    name = _broadcast_id(wanted)
+    return next((b for b in broadcasts.get(wanted.topic, ()) if _broadcast_id(b) == name), None)
 
 
 def _broadcast_after_publish(
@@ -153,9 +153,9 @@ def _broadcast_after_delivery(
 
 def _with_broadcast(broadcasts: Broadcasts, broadcast: Broadcast) -> Broadcasts:
     changed = dict(broadcasts)
-    name = _broadcast_key(broadcast)
-    kept = [item for item in changed.pop(broadcast.topic, ()) if _broadcast_key(item) != name]
-    kept = sorted([*kept, broadcast], key=lambda item: (item.at, _broadcast_key(item)))
+    name = _broadcast_id(broadcast)
+    kept = [item for item in changed.pop(broadcast.topic, ()) if _broadcast_id(item) != name]
+    kept = sorted([*kept, broadcast], key=lambda item: (item.at, _broadcast_id(item)))
     changed[broadcast.topic] = tuple(kept[-BROADCASTS_MAX:])
     while len(changed) > TOPICS_SEEN_MAX:
         del changed[next(iter(changed))]

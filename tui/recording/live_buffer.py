@@ -9,8 +9,8 @@ from typing import Final
 from cluster.facts import Fact
 from tui.recording.rec_format import (
     MARKS_KEPT,
-    Chunker,
     FactChunk,
+    FactChunker,
     PackedView,
     RecordedMark,
     compress_view,
@@ -68,7 +68,7 @@ class LiveBuffer(FactTimeline):
         self._pending_view: ClusterView | None = None
         """The latest stored view, until it has been compressed."""
         self._encoded = b""
-        self._chunker = Chunker(self, WAIT_US, VIEW_FACTS)
+        self._chunker = FactChunker(self, WAIT_US, VIEW_FACTS)
 
     @property
     def bytes_held(self) -> int:

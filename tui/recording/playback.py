@@ -153,7 +153,7 @@ def first_drawable_position(timeline: FactTimeline) -> TimelinePosition:
 
 
 def _position_of(timeline: FactTimeline, seq: int) -> TimelinePosition:
-    time_us = timeline.fact_and_time(seq)[1] if seq > timeline.first else timeline.begin_us
+    time_us = timeline.fact_and_time_us(seq)[1] if seq > timeline.first else timeline.begin_us
     return TimelinePosition(seq, time_us)
 
 
@@ -226,7 +226,7 @@ def _change_speed(
     return replace(player, position=position, speed_index=index, playing=playing, carry=0), notice
 
 
-class TimelineView:
+class PlaybackController:
     """A dashboard's timeline, together with the playback position and the view at that position.
 
     Without `timeline`, the object creates a live buffer, which `append_facts` fills with each batch of
@@ -352,7 +352,7 @@ class TimelineView:
             playing=player.playing,
             pace=player.speed_label,
             marks=tuple(timeline.marks),
-            fact=timeline.fact_and_time(position.seq)[0]
+            fact=timeline.fact_and_time_us(position.seq)[0]
             if position is not None and stepped
             else None,
             label=self._label,

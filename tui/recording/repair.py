@@ -17,7 +17,7 @@ from tui.recording.rec_format import (
     RecordingHeader,
     RecordingIndex,
 )
-from tui.recording.scan import RecordReader, ScanResult, gap_placeholder, scan_records
+from tui.recording.scan import RecordReader, ScanResult, lost_facts_chunk, scan_records
 from tui.recording.writer import Writer, create_locked_file
 from tui.view.format import counted
 from tui.view.pack import CODEC, pack_facts
@@ -59,7 +59,7 @@ def _copy_records(writer: Writer, records: RecordReader, scan: ScanResult) -> No
         writer.copy_raw_record(records.read_bytes(offset, next_offset - offset))
     for t, seq, offset, kind in scan.entries:
         if kind == "lost":
-            chunk_facts = gap_placeholder(offset, t)
+            chunk_facts = lost_facts_chunk(offset, t)
             writer.write_record(
                 FactChunk(t, t, seq, 1, CODEC, pack_facts(chunk_facts.facts, chunk_facts.seen))
             )

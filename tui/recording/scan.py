@@ -263,7 +263,7 @@ class _RecordSequencer:
         return True
 
 
-def gap_placeholder(missing_count: int, time_us: int) -> ChunkFacts:
+def lost_facts_chunk(missing_count: int, time_us: int) -> ChunkFacts:
     """Return a chunk that fills a gap in a damaged recording. The chunk contains one `FactsLost`
     event with the number of missing events.
     """

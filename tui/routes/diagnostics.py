@@ -38,7 +38,7 @@ _SSH_REJECTED: Final = re.compile(
 _KUBECTL_LOG_PREFIX: Final = re.compile(r"^(?:[EWI]\d{4} [^\]]*\] |error: )")
 
 
-class SshLog:
+class SshLogParser:
     """The state of one `ssh -D` process, according to its log at the level DEBUG1."""
 
     def __init__(self, port: int, on_message: Callable[[str], None]) -> None:
@@ -57,7 +57,7 @@ class SshLog:
     def feed(self, line: str) -> None:
         """Read one line. A failure names only its channel, and a later line has the address."""
         if failed := _SSH_OPEN_FAILED.match(line):
-            self._channels[failed[1]] = _connect_error(failed[3])
+            self._channels[failed[1]] = _parse_connect_error(failed[3])
             if failed[2] != "connect failed":
                 self._channels[failed[1]] = RouteError(f"the SSH server replied: {failed[2]}")
         elif (freed := _SSH_CHANNEL_FREED.match(line)) and freed[1] in self._channels:
@@ -80,7 +80,7 @@ class SshLog:
         return useful[-1] if useful else "ssh exited"
 
 
-class KubectlLog:
+class KubectlLogParser:
     """The state of one `kubectl` process, according to its standard error."""
 
     def __init__(self, on_message: Callable[[str], None] = lambda _line: None) -> None:
@@ -103,6 +103,6 @@ def forwarded_port(output: bytes | bytearray) -> int | None:
     return int(match[1]) if match else None
 
 
-def _connect_error(text: str) -> OSError:
+def _parse_connect_error(text: str) -> OSError:
     code = next((code for words, code in _ERRNOS.items() if words in text.lower()), None)
     return OSError(code, os.strerror(code)) if code else OSError(-1, text)

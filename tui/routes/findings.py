@@ -83,9 +83,9 @@ def wrong_mapping_finding(name: NodeId, address: str, responder: NodeId) -> Find
     )  # fmt: skip
 
 
-def stray_pod_findings(names: Iterable[str]) -> tuple[Finding, ...]:
+def non_member_pod_findings(pod_names: Iterable[str]) -> tuple[Finding, ...]:
     """Return an alarm about running pods that are not members of the cluster."""
-    pods = sorted(map(NodeId, names))
+    pods = sorted(map(NodeId, pod_names))
     if not pods:
         return ()
     subject = f"Pod {pods[0]} is" if len(pods) == 1 else f"Pods {joined(pods)} are"

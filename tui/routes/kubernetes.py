@@ -17,7 +17,7 @@ from math import inf
 from time import monotonic
 from typing import Final
 
-from tui.routes.diagnostics import KubectlLog, forwarded_port
+from tui.routes.diagnostics import KubectlLogParser, forwarded_port
 from tui.routes.options import AddressMap, HostPort, PodSelection
 from tui.routes.pods import Pod, find_pod, parse_pods
 from tui.routes.programs import login_printer_and_timeout, run_program
@@ -54,8 +54,10 @@ class _PortForward:
 class KubernetesTunnel(Tunnel):
     """A route to the pods that a label selector matches."""
 
-    def __init__(self, selection: PodSelection, mapped: AddressMap) -> None:
-        super().__init__(mapped, f"the connection to Kubernetes namespace {selection.namespace}")
+    def __init__(self, selection: PodSelection, address_map: AddressMap) -> None:
+        super().__init__(
+            address_map, f"the connection to Kubernetes namespace {selection.namespace}"
+        )
         self.selection = selection
         self.pods: list[Pod] = []
         self._context = selection.context
@@ -109,7 +111,7 @@ class KubernetesTunnel(Tunnel):
         self, timeout_s: float | None, show_message: Callable[[str], None] | None = None
     ) -> None:
         selector, started_at = self.selection.selector, monotonic()
-        log = KubectlLog(show_message) if show_message else KubectlLog()
+        log = KubectlLogParser(show_message) if show_message else KubectlLogParser()
         command = self._kubectl_command("get", "pods", f"--selector={selector}", "--output=json")
         try:
             async with run_program(
@@ -157,7 +159,7 @@ class KubernetesTunnel(Tunnel):
 
     async def _supervise_forward(self, forward: _PortForward, pod: Pod, target: HostPort) -> None:
         """Run one `kubectl port-forward` until it exits, and record the reason."""
-        log = KubectlLog()
+        log = KubectlLogParser()
         try:
             await self._run_port_forward(forward, pod, target, log)
         except OSError as error:
@@ -180,7 +182,7 @@ class KubernetesTunnel(Tunnel):
         await asyncio.sleep(RETRY_S)
 
     async def _run_port_forward(
-        self, forward: _PortForward, pod: Pod, target: HostPort, log: KubectlLog
+        self, forward: _PortForward, pod: Pod, target: HostPort, log: KubectlLogParser
     ) -> None:
         command = self._kubectl_command(
             "port-forward", "--address=127.0.0.1", "--", f"pod/{pod.name}"

@@ -39,7 +39,7 @@ LAST_OUTPUT_S: Final = 0.2
 RELAY_AFTER_S: Final = 0.5
 
 
-class Program(asyncio.SubprocessProtocol):
+class Subprocess(asyncio.SubprocessProtocol):
     """A running program. It passes each line of standard error to `on_line`."""
 
     def __init__(self, on_line: Callable[[str], None]) -> None:
@@ -84,7 +84,7 @@ class Program(asyncio.SubprocessProtocol):
 @asynccontextmanager
 async def run_program(
     arguments: Sequence[str], on_line: Callable[[str], None], *, interactive: bool = False
-) -> AsyncGenerator[Program]:
+) -> AsyncGenerator[Subprocess]:
     """Run a program until the block ends. Only with `interactive` can it use the terminal. Raises
     RouteError if the program can't be started.
     """
@@ -96,7 +96,7 @@ async def run_program(
     with open(read_end, "rb") as watched, open(write_end, "wb", buffering=0) as lifeline:  # noqa: ASYNC230
         try:
             transport, program = await asyncio.get_running_loop().subprocess_exec(
-                lambda: Program(on_line),
+                lambda: Subprocess(on_line),
                 *("/bin/sh", "-c", _WATCHDOG, "sh", stdin, os.path.abspath(path), *arguments[1:]),  # noqa: ASYNC240
                 stdin=watched,
                 start_new_session=not interactive,

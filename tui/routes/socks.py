@@ -28,8 +28,8 @@ _ACCEPTED: Final = b"\x05\x00"
 class SocksTunnel(Tunnel):
     """A route through a SOCKS5 proxy that needs no password."""
 
-    def __init__(self, proxy: HostPort, mapped: AddressMap, name: str = "") -> None:
-        super().__init__(mapped, name or f"the SOCKS proxy at {proxy}")
+    def __init__(self, proxy: HostPort, address_map: AddressMap, name: str = "") -> None:
+        super().__init__(address_map, name or f"the SOCKS proxy at {proxy}")
         self._proxy = proxy
 
     async def _probe(self) -> None:

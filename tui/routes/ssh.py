@@ -8,9 +8,9 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from typing import Final
 
-from tui.routes.diagnostics import SshLog
+from tui.routes.diagnostics import SshLogParser
 from tui.routes.options import AddressMap, HostPort, SshServer
-from tui.routes.programs import Program, login_printer_and_timeout, run_program
+from tui.routes.programs import Subprocess, login_printer_and_timeout, run_program
 from tui.routes.socks import SocksTunnel
 from tui.routes.tunnel import RouteError
 
@@ -31,11 +31,13 @@ LOG_WAIT_S: Final = 0.01
 class SshTunnel(SocksTunnel):
     """A route through one `ssh` process, which is replaced if the connection fails."""
 
-    def __init__(self, server: SshServer, mapped: AddressMap) -> None:
-        super().__init__(HostPort("127.0.0.1"), mapped, f"the SSH connection to {server.address}")
+    def __init__(self, server: SshServer, address_map: AddressMap) -> None:
+        super().__init__(
+            HostPort("127.0.0.1"), address_map, f"the SSH connection to {server.address}"
+        )
         self._server = server
         self._options = [f"-o{option}" for option in _OPTIONS]
-        self._log = SshLog(0, lambda _line: None)
+        self._log = SshLogParser(0, lambda _line: None)
         self._session: asyncio.Task[None] | None = None
 
     async def _establish(self) -> None:
@@ -69,7 +71,7 @@ class SshTunnel(SocksTunnel):
         """Start `ssh`, and make it the current session. It can prompt only if `show_message` is given."""
         with socket.create_server(("127.0.0.1", 0)) as reserved:
             port = reserved.getsockname()[1]
-        log = SshLog(
+        log = SshLogParser(
             port,
             lambda line: None if not show_message or log.ready.is_set() else show_message(line),
         )
@@ -91,7 +93,7 @@ class SshTunnel(SocksTunnel):
             self._log, self._proxy = log, HostPort("127.0.0.1", port)
             self._session = self._tasks.spawn(self._supervise(ssh, stack.pop_all()))
 
-    async def _supervise(self, ssh: Program, cleanup: AsyncExitStack) -> None:
+    async def _supervise(self, ssh: Subprocess, cleanup: AsyncExitStack) -> None:
         async with cleanup:
             await ssh.exited.wait()
             self._fail(RouteError(self._log.failure_reason))

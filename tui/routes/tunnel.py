@@ -58,15 +58,15 @@ class TunnelWarning(NamedTuple):
 class Tunnel:
     """A route that maps addresses and then connects directly. Subclasses connect in other ways."""
 
-    def __init__(self, mapped: AddressMap, name: str = "the route") -> None:
+    def __init__(self, address_map: AddressMap, name: str = "the route") -> None:
         self.name = name
         """A noun phrase for messages, such as "the SSH connection to bastion"."""
         self.failure: RouteError | None = None
         """The reason why the route doesn't work now, or None if it does."""
         self.doubts: dict[HostPort, TunnelWarning] = {}
         """The doubts about the addresses whose latest connection failed."""
-        self.maps_addresses = bool(mapped)
-        self._mapped = mapped
+        self.maps_addresses = bool(address_map)
+        self._mapped = address_map
         self._interrupted_at = -inf
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._loop.run_forever, name="route", daemon=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.lab.beam.cluster import BeamLab
-from tui.engines.erlang.launched import LaunchedAdapter
+from tui.engines.erlang.launched import LocalClusterAdapter
 from tui.sources.polled import ExternalClusterSource
 
 
@@ -11,4 +11,4 @@ class BeamSource(ExternalClusterSource):
     """Polls a `BeamLab` that has started. The lab itself reports its faults and its processes."""
 
     def __init__(self, lab: BeamLab) -> None:
-        super().__init__("", adapter=LaunchedAdapter(lab))
+        super().__init__("", adapter=LocalClusterAdapter(lab))

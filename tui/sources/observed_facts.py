@@ -50,7 +50,7 @@ from tui.sources.sanitize import (
     sanitize_ring_layout,
     sanitize_skipped_check,
 )
-from tui.view.ring_ranges import degraded_count_and_share
+from tui.view.ring_ranges import degraded_range_count_and_share
 
 GROUPS_MAX: Final = 64
 RINGS_MAX: Final = 32
@@ -104,7 +104,7 @@ class ObservedStateDiffer:
             return []
         down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
         current: list[Payload] = [
-            GroupsObserved(_merge_group_reports(rows)),
+            GroupsObserved(_merge_membership_groups(rows)),
             ChecksSkipped(tuple(map(sanitize_skipped_check, poll.skipped_checks[:CHECKS_MAX]))),
             EvidenceObserved(poll.evidence and sanitize_evidence(poll.evidence)),
         ]
@@ -124,8 +124,10 @@ class ObservedStateDiffer:
         processes = None if poll.named_processes is None else self._processes
         return [*changes, *map(RecoveryObserved, self._recoveries.update(poll, down, processes))]
 
-    def _select_changed_payloads(self, current: list[Payload]) -> list[Payload]:
-        changes = [payload for payload in current if payload != self._reported[type(payload)]]
+    def _select_changed_payloads(self, latest_payloads: list[Payload]) -> list[Payload]:
+        changes = [
+            payload for payload in latest_payloads if payload != self._reported[type(payload)]
+        ]
         self._reported |= {type(payload): payload for payload in changes}
         return changes
 
@@ -167,7 +169,7 @@ def _group_nodes_by_opinion(
     return [(tuple(names), opinion) for opinion, names in ranked]
 
 
-def _merge_group_reports(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]:
+def _merge_membership_groups(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]:
     views: dict[tuple[str, str], list[tuple[NodeId, GroupView]]] = {}
     for row in reports:
         for view in map(sanitize_group_view, row.groups):
@@ -220,7 +222,7 @@ def _severity_sort_key(
 ) -> tuple[bool, bool, bool, bool, int]:
     layout = ring.layout
     lost, no_quorum, degraded = (
-        degraded_count_and_share(layout, down, needed)[0] > 0
+        degraded_range_count_and_share(layout, down, needed)[0] > 0
         for needed in (1, layout.quorum, layout.replicas)
     )
     return lost, no_quorum, not ring.all_nodes_agree, degraded, ring.count

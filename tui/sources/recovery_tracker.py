@@ -95,14 +95,14 @@ class RecoveryTracker:
             name = failure.subject
             if processes is not None:
                 _record_process_restarts(failure, processes, poll, down)
-            _update_process_stages(failure, poll.at)
+            _update_process_recovery_stages(failure, poll.at)
             unit = poll.engine_info.hint_unit if poll.engine_info is not None else "hints"
             is_away = name in down or (bool(hints[name]) and not _is_alive_for_any_peer(poll, name))
             states = reported_states(poll.rows, name)
             if MemberState.LEFT in states and MemberState.ALIVE not in states:
                 _drop_unfinished_hint_stages(failure)
             else:
-                _update_hint_stages(failure, hints[name], unit, poll.at, is_down=is_away)
+                _update_hinted_handoff_stages(failure, hints[name], unit, poll.at, is_down=is_away)
             own = [stage for stage in stages if stage.subject == name]
             is_absent = name in down or name in poll.silent
             _update_reported_stages(failure, own[:STAGES_MAX], poll.at, is_absent=is_absent)
@@ -112,12 +112,16 @@ class RecoveryTracker:
                 changed.append(recovery)
         return changed
 
-    def _record_failure(self, name: NodeId, time_us: int, hosted: list[NamedProcess]) -> None:
+    def _record_failure(
+        self, name: NodeId, time_us: int, hosted_processes: list[NamedProcess]
+    ) -> None:
         self._failures.pop(name, None)
         if len(self._failures) >= RECOVERIES_MAX:
             del self._failures[next(iter(self._failures))]
-        hosted = sorted(hosted, key=lambda p: (p.registry, len(p.name), p.name))
-        moves = [ProcessMove(p.registry, p.name, p.restarted_by, NOBODY, 0) for p in hosted]
+        hosted_processes = sorted(hosted_processes, key=lambda p: (p.registry, len(p.name), p.name))
+        moves = [
+            ProcessMove(p.registry, p.name, p.restarted_by, NOBODY, 0) for p in hosted_processes
+        ]
         self._failures[name] = _NodeFailure(name, self._responded_at.get(name, time_us), moves)
 
     def _record_process_hosts(self, poll: Poll, processes: Sequence[NamedProcess]) -> None:
@@ -144,7 +148,7 @@ def _record_process_restarts(
     ]
 
 
-def _update_process_stages(failure: _NodeFailure, time_us: int) -> None:
+def _update_process_recovery_stages(failure: _NodeFailure, time_us: int) -> None:
     subject, stages = failure.subject, failure.derived
     overdue = time_us - failure.began >= RESTART_WAIT_US
     tracked = [move for move in failure.moves if move.at or (move.restarted_by and not overdue)]
@@ -179,7 +183,7 @@ def _drop_unfinished_hint_stages(failure: _NodeFailure) -> None:
             del failure.derived[label]
 
 
-def _update_hint_stages(
+def _update_hinted_handoff_stages(
     failure: _NodeFailure, hint_count: int, hint_unit: str, time_us: int, *, is_down: bool
 ) -> None:
     subject, stages = failure.subject, failure.derived

@@ -1,7 +1,7 @@
 """Keeps the failures of a route apart from the failures of the nodes behind it.
 
 Adapters don't know how their connections are made, so a broken route looks to them like dead nodes.
-`RoutedAdapter` passes on a poll with a newly failed node only after it has checked the route. While
+`TunnelledAdapter` passes on a poll with a newly failed node only after it has checked the route. While
 the route is down, it repeats the last good poll with a finding that marks the poll as old.
 """
 
@@ -25,8 +25,8 @@ from tui.engines.errors import PollError
 from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState, reported_states
 from tui.engines.registry import ENGINES
 from tui.routes.findings import (
+    non_member_pod_findings,
     route_failed_finding,
-    stray_pod_findings,
     suggest_route_finding,
     tunnel_warning_findings,
     wrong_mapping_finding,
@@ -47,7 +47,7 @@ POD_GONE_S: Final = 10.0
 """Seconds for which a deleted pod is still expected, because a StatefulSet creates it again."""
 
 
-class RoutedAdapter:
+class TunnelledAdapter:
     """An adapter that reads a cluster through a tunnel, by means of the system's own adapter."""
 
     def __init__(
@@ -109,7 +109,7 @@ class RoutedAdapter:
             return poll
         notices = [
             wrong_mapping_finding(name, member.address, adapter.name_of(other))
-            for member, other in adapter.poller.misrouted_member_and_actual_pairs()
+            for member, other in adapter.poller.intended_and_reached_endpoints()
             if reported_states(poll.rows, name := adapter.name_of(member)) == {MemberState.ALIVE}
         ]
         checks = (SkippedCheck("health", notice.detail, notice.nodes) for notice in notices)
@@ -216,4 +216,4 @@ def check_route_to_members(
     addresses = (a for member in members for a in (member.gossip, member.http_address))
     found = {tunnel.pod_at(address.rpartition(":")[0].strip("[]")) for address in addresses}
     strays = (pod.name for pod in tunnel.pods if pod.is_running and pod not in found)
-    return (*stray_pod_findings(strays), *doubts)
+    return (*non_member_pod_findings(strays), *doubts)

@@ -6,7 +6,7 @@ import json
 
 from msgspec.structs import replace
 
-from cluster.api.routes_kv import describe_replica
+from cluster.api.routes_kv import replica_to_json
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.interactive.manual_requests import ManualRequest, RequestResult
 from cluster.values.members import NodeId
@@ -79,7 +79,7 @@ def build_key_replicas(
     The rows don't say which nodes own the key, because the tab reads that from the hash ring.
     """
     return tuple(
-        KeyCopy(name, now, describe_replica(name, False, stored[name]))
+        KeyCopy(name, now, replica_to_json(name, False, stored[name]))
         if name in stored
         else KeyCopy(name, 0, error="not running")
         for name in nodes

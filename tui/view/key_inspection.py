@@ -40,7 +40,7 @@ class KeyReadResult(Struct, frozen=True):
     detail: str = ""
 
 
-class Inspection(Struct, frozen=True):
+class KeyInspection(Struct, frozen=True):
     """The latest query results for one key."""
 
     key: str = ""
@@ -56,7 +56,7 @@ class Inspection(Struct, frozen=True):
     """The keys that the user can choose from."""
 
 
-NO_INSPECTION = Inspection()
+NO_INSPECTION = KeyInspection()
 CopyRelation = Literal["newest", "behind", "apart", "nothing", "unknown"]
 """How one replica compares with the others: up to date, outdated, concurrent, empty, or unknown
 because its node didn't respond.

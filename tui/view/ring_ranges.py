@@ -87,7 +87,7 @@ def range_counts_by_node(layout: RingLayout) -> dict[NodeId, int]:
     return {name: counts[index] for index, name in enumerate(layout.members)}
 
 
-def degraded_count_and_share(
+def degraded_range_count_and_share(
     layout: RingLayout, down: Collection[NodeId], min_live_owners: int
 ) -> tuple[int, float]:
     """Return the number of ranges with fewer than `min_live_owners` live owners, and their fraction of the

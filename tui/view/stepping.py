@@ -25,7 +25,7 @@ class Steppable(Protocol):
         ...
 
 
-class StepView(Struct, frozen=True):
+class StepModeView(Struct, frozen=True):
     state: StepState
     selected: int = 0
     """An index into `choices`."""

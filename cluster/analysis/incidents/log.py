@@ -21,7 +21,7 @@ To use a new kind of fact in incidents:
 2. In `scope_of`, specify which incidents it can affect. By default, a fact affects all incidents,
    which is correct but slow for frequent facts.
 
-3. Read it in a rule in `stages`, or in `milestones.with_milestones`.
+3. Read it in a rule in `stages`, or in `milestones.with_updated_milestones`.
 
 4. If it can open an incident, add it to `_OPENING` and handle it in `_open_new_incidents`.
 """
@@ -39,13 +39,13 @@ from cluster.analysis.incidents.member_views import (
     ObservedCluster,
     ObservedNode,
     ObservedPayload,
-    Opinion,
+    PeerStatus,
     apply_fact_to_cluster,
 )
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone, SplitSides
-from cluster.analysis.incidents.sides import sides_from_faults, sides_from_member_views
+from cluster.analysis.incidents.sides import detect_split_from_gossip, split_sides_from_faults
 from cluster.analysis.incidents.split_stages import with_merge_conflict
-from cluster.analysis.incidents.stages import advance_stages
+from cluster.analysis.incidents.stages import advance_incident_stages
 from cluster.analysis.incidents.stranded import with_unavailable_partitions
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate, clear_wait_reason
 from cluster.config import TimeUs
@@ -162,7 +162,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         if i.ended
         or i.subject not in names
         or (is_routine_report and not _needs_every_status_report(i))
-        else advance_stages(i, cluster, fact)
+        else advance_incident_stages(i, cluster, fact)
         for i in incidents
     )
     changed = {
@@ -179,7 +179,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         for i in updated
         if i.ended
         or not (check_all or i.subject in names)
-        or not _is_spurious(i, updated, subjects, cluster)
+        or not _is_false_positive(i, updated, subjects, cluster)
     )
     return IncidentLog(
         remaining[-INCIDENTS_MAX:], cluster, checked_at, frozenset(changed), subjects
@@ -239,7 +239,7 @@ def _open_new_incidents(
             return incidents
 
 
-def _latest_split(incidents: tuple[Incident, ...]) -> Incident | None:
+def _latest_network_split(incidents: tuple[Incident, ...]) -> Incident | None:
     return next((incident for incident in reversed(incidents) if incident.sides), None)
 
 
@@ -247,22 +247,24 @@ def _detect_split_sides(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
 ) -> SplitSides:
     """Return the sides of the network, if this fact shows that it is split or has other sides now."""
-    split = _latest_split(incidents)
+    split = _latest_network_split(incidents)
     back = split.stage("back") if split is not None else None
     is_split = back is not None and not back.began
     match fact.payload:
         case FaultInjected(kind="partition"):
-            return sides_from_faults(cluster)
+            return split_sides_from_faults(cluster)
         case FaultInjected(kind="isolate", subject=name) if cluster.node(name).external:
-            return sides_from_faults(cluster)  # The opinions of such nodes never open a split.
+            return split_sides_from_faults(
+                cluster
+            )  # The opinions of such nodes never open a split.
         case FaultInjected(kind="isolate") | FaultHealed() | NodeStarted() if is_split:
-            return sides_from_faults(cluster)
+            return split_sides_from_faults(cluster)
         case MemberChanged(claim=claim) if claim.state is not MemberState.DEAD:
             return ()
         case MemberChanged() | SnapshotTaken():
             # Just after a heal, gossip still spreads the old accusations.
             since = back.began + UNNOTICED_US if back is not None and back.began else 0
-            return sides_from_member_views(cluster, fact.node, since)
+            return detect_split_from_gossip(cluster, fact.node, since)
         case _:
             return ()
 
@@ -291,7 +293,7 @@ def _open_split_incident(
         stages = tuple(IncidentStage(name) for name in STAGES)
         split = Incident(subject, 0, began, cause, stages, confirmed=True)
     kept = (
-        _close_superseded(i, cluster, fact, i.epoch) if i in related else i
+        _close_previous_incident(i, cluster, fact, i.epoch) if i in related else i
         for i in incidents
         if i not in absorbed
     )
@@ -319,7 +321,8 @@ def _open_fault_incident(
             updated = replace(incident, fault=fault_kind, began=began, confirmed=True)
             return (*incidents[:index], updated, *incidents[index + 1 :])
     announced_leave = any(
-        opinion.state is MemberState.LEFT for opinion in cluster.opinions_about(subject).values()
+        opinion.state is MemberState.LEFT
+        for opinion in cluster.status_by_observer(subject).values()
     )
     if not node.epoch or node.departed or (announced_leave and not fault_kind):
         return incidents
@@ -331,36 +334,36 @@ def _open_fault_incident(
 
 
 def _open_suspicion_incident(
-    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, subject: NodeId
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, suspect: NodeId
 ) -> tuple[Incident, ...]:
-    opinion = cluster.node(fact.node).opinions.get(subject)
+    opinion = cluster.node(fact.node).opinions.get(suspect)
     if (
         opinion is None
         or opinion.state not in (MemberState.SUSPECT, MemberState.DEAD)
-        or opinion.epoch < cluster.node(subject).epoch
+        or opinion.epoch < cluster.node(suspect).epoch
         or not cluster.is_live(fact.node)
     ):
         return incidents
-    split = _latest_split(incidents)
-    may_run = cluster.is_live(subject) or not cluster.node(subject).epoch
+    split = _latest_network_split(incidents)
+    may_run = cluster.is_live(suspect) or not cluster.node(suspect).epoch
     if split is not None and not split.ended and may_run:
         return incidents
-    views = cluster.opinions_about(subject)
-    existing = next((i for i in incidents if i.is_failure_of(subject) and not i.ended), None)
+    views = cluster.status_by_observer(suspect)
+    existing = next((i for i in incidents if i.is_failure_of(suspect) and not i.ended), None)
     has_returned = existing is not None and _member_returned_at(existing)
     if existing is not None and not (
         has_returned and _has_failed_again(existing, fact, opinion, views)
     ):
         return incidents
-    cause = cluster.fault_on(subject)
-    began = cluster.last_heard_at(subject, fact.node, opinion.since)
+    cause = cluster.fault_on(suspect)
+    began = cluster.last_heard_at(suspect, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
     began = min([began, *[o.suspected_at or o.since for o in views.values() if o.reports_failure]])
     if existing is not None:
         began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
-    return _add_incident(incidents, cluster, fact, subject, opinion.epoch, began, fault)
+    return _add_incident(incidents, cluster, fact, suspect, opinion.epoch, began, fault)
 
 
 def _member_returned_at(incident: Incident) -> TimeUs:
@@ -374,7 +377,7 @@ def _member_returned_at(incident: Incident) -> TimeUs:
 
 
 def _has_failed_again(
-    incident: Incident, fact: Fact, opinion: Opinion, opinions: Mapping[NodeId, Opinion]
+    incident: Incident, fact: Fact, opinion: PeerStatus, opinions: Mapping[NodeId, PeerStatus]
 ) -> bool:
     """Return whether a node's report shows that a recovered member has failed again.
 
@@ -393,8 +396,8 @@ def _add_incident(
     incidents: tuple[Incident, ...],
     cluster: ObservedCluster,
     fact: Fact,
-    subject: NodeId,
-    epoch: int,
+    failed_node: NodeId,
+    boot_epoch: int,
     began_at: TimeUs,
     fault_kind: str,
 ) -> tuple[Incident, ...]:
@@ -404,30 +407,33 @@ def _add_incident(
     """
     stages = tuple(IncidentStage(name) for name in STAGES)
     incident = Incident(
-        subject, epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
+        failed_node, boot_epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
     )
     if _is_suspected_only_by_failed_nodes(
-        incident, incidents, members_with_open_incident(incidents), cluster.opinions_about(subject)
+        incident,
+        incidents,
+        members_with_open_incident(incidents),
+        cluster.status_by_observer(failed_node),
     ):
         return incidents
     closed = tuple(
-        _close_superseded(i, cluster, fact, epoch)
-        if i.is_failure_of(subject) and not i.ended
+        _close_previous_incident(i, cluster, fact, boot_epoch)
+        if i.is_failure_of(failed_node) and not i.ended
         else i
         for i in incidents
     )
     return (*closed, incident)
 
 
-def _close_superseded(
-    incident: Incident, cluster: ObservedCluster, fact: Fact, epoch: int
+def _close_previous_incident(
+    incident: Incident, cluster: ObservedCluster, fact: Fact, boot_epoch: int
 ) -> Incident:
-    """Close a member's previous incident, because the member has failed again. `epoch` identifies
+    """Close a member's previous incident, because the member has failed again. `boot_epoch` identifies
     the boot in which the new failure occurred.
     """
     update = IncidentUpdate(incident, cluster, fact)
     back = incident.stage("back")
-    if back.open and incident.epoch < epoch > cluster.node(incident.subject).epoch:
+    if back.open and incident.epoch < boot_epoch > cluster.node(incident.subject).epoch:
         # Nodes keep their facts in memory, so the only trace of the intermediate epoch is that
         # other nodes saw it alive.
         update.end_stage("back", back.began)
@@ -457,7 +463,7 @@ def _reopen_for_rejoined_members(
         if any(i.is_failure_of(old.subject) for i in incidents[index + 1 :]):
             continue
         restarted = cluster.node(old.subject).epoch > old.epoch
-        opinions = cluster.opinions_about(old.subject).values()
+        opinions = cluster.status_by_observer(old.subject).values()
         if restarted or any(o.state is MemberState.ALIVE and o.since > old.began for o in opinions):
             stages = tuple(
                 IncidentStage("one view") if s.name == "one view" else s for s in old.stages
@@ -467,10 +473,10 @@ def _reopen_for_rejoined_members(
     return incidents
 
 
-def _is_spurious(
+def _is_false_positive(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    subjects: MembersWithOpenIncident,
+    failing: MembersWithOpenIncident,
     cluster: ObservedCluster,
 ) -> bool:
     """Return whether an incident should be discarded because the member didn't really fail.
@@ -480,16 +486,16 @@ def _is_spurious(
     """
     if incident.fault in INJECTED or incident.sides:
         return False
-    views = cluster.opinions_about(incident.subject)
+    views = cluster.status_by_observer(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return has_left or _is_suspected_only_by_failed_nodes(incident, incidents, subjects, views)
+    return has_left or _is_suspected_only_by_failed_nodes(incident, incidents, failing, views)
 
 
 def _is_suspected_only_by_failed_nodes(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    subjects: MembersWithOpenIncident,
-    opinions: Mapping[NodeId, Opinion],
+    failing: MembersWithOpenIncident,
+    opinions: Mapping[NodeId, PeerStatus],
 ) -> bool:
     """Return whether only failed nodes claim that the member is down, which makes the claim
     unreliable.
@@ -507,23 +513,23 @@ def _is_suspected_only_by_failed_nodes(
         accuser = opinion.accuser or name
         sources[accuser] = min(opinion.since, sources.get(accuser, opinion.since))
     if incident.subject not in sources and all(
-        accuser in subjects.certain or _was_failing(accuser, since, incidents)
+        accuser in failing.certain or _had_confirmed_failure(accuser, since, incidents)
         for accuser, since in sources.items()
     ):
         return True
     trusting = len(opinions) - len(accusing) + 1
-    return trusting > len(accusing) and accusing.keys() <= subjects.failed
+    return trusting > len(accusing) and accusing.keys() <= failing.failed
 
 
-def _was_failing(name: NodeId, at: TimeUs, incidents: tuple[Incident, ...]) -> bool:
-    """Return whether the node `name` had a confirmed failure at the time `at`.
+def _had_confirmed_failure(node_id: NodeId, at: TimeUs, incidents: tuple[Incident, ...]) -> bool:
+    """Return whether the node `node_id` had a confirmed failure at the time `at`.
 
     A failing node can wrongly suspect other members, and those suspicions spread after it returns.
     A member that was removed from the ring still counts as failing, even though its incident has
     ended.
     """
     return any(
-        name in i.subjects
+        node_id in i.subjects
         and i.confirmed
         and i.began <= at
         and (not i.stage("back").began or at <= i.ended + UNNOTICED_US)
@@ -591,8 +597,10 @@ def affected_incidents(
         case ProbeMissed(target=target) | HintStored(target=target) | HintsDelivered(target=target):
             return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
         case PulseReported(hints=hints) if _same_recovery_progress(old, new):
-            views = _count_membership_views(after)
-            same = old.view == new.view or (views > 1 and _count_membership_views(before) == views)
+            views = _count_distinct_member_lists(after)
+            same = old.view == new.view or (
+                views > 1 and _count_distinct_member_lists(before) == views
+            )
             # A periodic report can be the first to include the time of the oldest hint.
             subjects = frozenset((fact.node, *[depth.target for depth in hints]))
             return AffectedIncidents(
@@ -628,7 +636,7 @@ def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:
     )
 
 
-def _count_membership_views(cluster: ObservedCluster) -> int:
+def _count_distinct_member_lists(cluster: ObservedCluster) -> int:
     """Return the number of distinct membership views among the live nodes."""
     return len({cluster.nodes[name].view for name in cluster.live_nodes})
 

@@ -74,7 +74,7 @@ _REMOVED: Final = MemberState.REMOVED
 # These aliases avoid enum member lookups, which are slow and can occur a thousand times per fact.
 
 
-class Opinion(NamedTuple):
+class PeerStatus(NamedTuple):
     """One node's view of another member's state, such as alive, suspect or dead. It includes the
     details that incident tracking needs.
 
@@ -123,7 +123,7 @@ class ObservedNode(Struct, frozen=True):
     """Time of the node's last response, if the node is polled and has become unreachable."""
     departed: bool = False
     """Whether the node left the cluster gracefully."""
-    opinions: dict[NodeId, Opinion] = {}
+    opinions: dict[NodeId, PeerStatus] = {}
     last_heard: dict[NodeId, int] = field(name="heard", default={})
     hints: dict[NodeId, int] = {}
     pending_partitions: int = field(name="filling", default=0)
@@ -191,22 +191,22 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return name in self.live_nodes
 
     @cached_property
-    def by_subject(self) -> OpinionIndex:
+    def by_subject(self) -> PeerStatusIndex:
         """An index of the nodes' opinions, by the member that each opinion is about.
 
         The index isn't a field, so it is neither compared nor recorded.
         """
-        return OpinionIndex(self.nodes, self.live_nodes)
+        return PeerStatusIndex(self.nodes, self.live_nodes)
 
-    def _move_cache_to(self, after: ObservedCluster) -> ObservedCluster:
+    def _move_status_index_to(self, next_state: ObservedCluster) -> ObservedCluster:
         """Transfer the cached index of the nodes' opinions from this cluster state to the next
-        state, `after`. Return `after`. The caller must then update the index.
+        state, `next_state`. Return `next_state`. The caller must then update the index.
         """
         if "by_subject" in vars(self):
-            vars(after)["by_subject"] = vars(self).pop("by_subject")
-        return after
+            vars(next_state)["by_subject"] = vars(self).pop("by_subject")
+        return next_state
 
-    def opinions_about(self, subject: NodeId) -> Mapping[NodeId, Opinion]:
+    def status_by_observer(self, subject: NodeId) -> Mapping[NodeId, PeerStatus]:
         """Return the state that each other live node reports for the member `subject`.
 
         The result is valid only until the next fact is applied.
@@ -216,7 +216,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             return {name: opinion for name, opinion in opinions.items() if name != subject}
         return opinions
 
-    def hint_counts_for(self, subject: NodeId) -> dict[NodeId, int]:
+    def hint_counts_by_holder(self, subject: NodeId) -> dict[NodeId, int]:
         """Return the number of hints that each live node stores for `subject`."""
         holders = self.by_subject.hint_holders & self.live_nodes
         if not any(self.nodes[name].hints.get(subject) for name in holders):
@@ -280,7 +280,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         if is_live != (name in living):
             living = living | {name} if is_live else living - {name}
         after = ObservedCluster(self.at, {**self.nodes, name: node}, self.faults, living, oldest)
-        if "by_subject" in vars(self._move_cache_to(after)):
+        if "by_subject" in vars(self._move_status_index_to(after)):
             old = self.nodes.get(name) if name in self.live_nodes else None
             after.by_subject.update_node(name, old, node, changed_peer, is_live=is_live)
         return after
@@ -295,7 +295,9 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             oldest = min((since for since in last_fact_at.values() if since >= recent), default=at)
             silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
-        after = self._move_cache_to(ObservedCluster(at, self.nodes, self.faults, living, oldest))
+        after = self._move_status_index_to(
+            ObservedCluster(at, self.nodes, self.faults, living, oldest)
+        )
         if "by_subject" in vars(after) and living is not self.live_nodes:
             for name in self.live_nodes - living:
                 node = self.nodes[name]
@@ -303,7 +305,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return after
 
     def with_faults(self, faults: tuple[ActiveFault, ...]) -> ObservedCluster:
-        return self._move_cache_to(
+        return self._move_status_index_to(
             ObservedCluster(self.at, self.nodes, faults, self.live_nodes, self.oldest)
         )
 
@@ -318,7 +320,7 @@ def apply_fact_to_cluster(
         cluster = cluster.with_time(fact.at)
     match payload:
         case ProcessObserved() | WindowClosed():
-            return _apply_external_fact(cluster, fact, payload)
+            return _apply_reachability_fact(cluster, fact, payload)
         case FaultInjected() if not FAULTS[payload.kind].makes_unresponsive:
             return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
@@ -330,7 +332,7 @@ def apply_fact_to_cluster(
             active = (fault for fault in cluster.faults if not ends_fault(fault, payload))
             return cluster.with_faults(tuple(f for f in active if not _is_cut_ended_by(f, payload)))
         case _:
-            return _apply_node_fact(_assign_split_side(cluster, fact), fact, payload)
+            return _apply_node_fact(_add_new_node_to_split_side(cluster, fact), fact, payload)
 
 
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
@@ -360,7 +362,7 @@ def _is_cut_ended_by(fault: ActiveFault, heal: FaultHealed) -> bool:
     )
 
 
-def _apply_external_fact(
+def _apply_reachability_fact(
     cluster: ObservedCluster, fact: Fact, payload: ProcessObserved | WindowClosed
 ) -> ObservedCluster:
     node = cluster.node(payload.subject)
@@ -378,7 +380,7 @@ def _apply_external_fact(
             return cluster.with_node(payload.subject, node)
 
 
-def _assign_split_side(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
+def _add_new_node_to_split_side(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
     """Add a node that starts during a partition to the side that the fault lists as its peers."""
     name, payload = fact.node, fact.payload
     if not cluster.faults or cluster.node(name).epoch:
@@ -455,10 +457,10 @@ def _member_state(claim: Claim) -> MemberState:
 
 def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
     peers = [member for member in payload.members if member.claim.name != fact.node]
-    opinions: dict[NodeId, Opinion] = {}
+    opinions: dict[NodeId, PeerStatus] = {}
     for peer in peers:
         claim, old = peer.claim, node.opinions.get(peer.claim.name)
-        new = Opinion(_member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
+        new = PeerStatus(_member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
         opinions[claim.name] = old if old is not None and old[:2] == new[:2] else new
     is_fixed = payload.architecture in ("single", "primary")
     return replace(
@@ -476,7 +478,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         ring=payload.ring.digest,
         table=payload.ring if payload.ring.led else None,
         assignment=None if payload.ring.led else payload.ring,
-        led_partitions=count_led_partitions(payload.ring) if payload.ring.led else {},
+        led_partitions=count_partitions_per_master(payload.ring) if payload.ring.led else {},
     )
 
 
@@ -487,7 +489,7 @@ def _updated_replica_counts(node: ObservedNode, ring: RingTable) -> dict[NodeId,
     return {**node.replica_counts, **counts}
 
 
-def count_led_partitions(table: RingTable) -> Counter[NodeId]:
+def count_partitions_per_master(table: RingTable) -> Counter[NodeId]:
     """Count the partitions that each master leads. Members that lead no partition are omitted."""
     return Counter(table.members[owners[0]] for owners in table.owners if owners)
 
@@ -500,7 +502,7 @@ def find_replacement_masters(before: RingTable | None, after: RingTable) -> dict
     """
     if before is None:
         return {}
-    leaders = count_led_partitions(after)
+    leaders = count_partitions_per_master(after)
     successor_counts: dict[NodeId, Counter[NodeId]] = {}
     for old, new in zip(before.owners, after.owners, strict=False):
         name = before.members[old[0]] if old else None
@@ -518,7 +520,7 @@ def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode
         return replace(node, assignment=ring)
     successors = {**node.successors, **find_replacement_masters(node.table, ring)}
     return replace(
-        node, table=ring, led_partitions=count_led_partitions(ring), successors=successors
+        node, table=ring, led_partitions=count_partitions_per_master(ring), successors=successors
     )
 
 
@@ -530,11 +532,11 @@ def _apply_member_update(
             if claim.name == fact.node:
                 return replace(node, departed=claim.state is MemberState.LEFT)
             name = claim.name
-            new = Opinion(_member_state(claim), claim.epoch, fact.at, 0, claim.accuser)
+            new = PeerStatus(_member_state(claim), claim.epoch, fact.at, 0, claim.accuser)
         case SuspicionRaised():
             name = payload.subject
             epoch, due, accuser = payload.subject_epoch, payload.deadline, payload.accuser
-            new = Opinion(MemberState.SUSPECT, epoch, fact.at, due, accuser)
+            new = PeerStatus(MemberState.SUSPECT, epoch, fact.at, due, accuser)
         case SuspicionConfirmed():
             name = payload.subject
             suspicion = node.opinions.get(name)
@@ -549,7 +551,7 @@ def _apply_member_update(
     return replace(node, opinions={**node.opinions, name: new})
 
 
-class OpinionIndex:
+class PeerStatusIndex:
     """An index of the nodes' opinions, by the member that they concern.
 
     Every stage of an incident reads the opinions of one member after every fact. In a cluster of
@@ -559,7 +561,7 @@ class OpinionIndex:
     """
 
     def __init__(self, nodes: Mapping[NodeId, ObservedNode], live_nodes: Iterable[NodeId]) -> None:
-        self.opinions: dict[NodeId, dict[NodeId, Opinion]] = {}
+        self.opinions: dict[NodeId, dict[NodeId, PeerStatus]] = {}
         """Opinions of live nodes, by subject and then by observer. The sets below also include
         nodes that aren't live.
         """

@@ -22,7 +22,7 @@ from cluster.facts import (
 from cluster.values.members import NodeId
 
 
-def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
+def with_updated_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
     """Return the incident with updated milestones. A milestone is a notable moment, such as the
     first missed probe.
 
@@ -33,15 +33,15 @@ def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) ->
     incident = _record_fault(incident, cluster)
     match payload:
         case PulseReported():
-            return _record_oldest_hint(incident, fact, payload)
+            return _record_first_hint_time(incident, fact, payload)
         case HintStored() if payload.target == incident.subject:
             return _record_milestone(incident, "fallback write", fact.at, fact.id, fact.causes)
         case SuspicionConfirmed() if payload.subject == incident.subject:
             incident = _record_milestone(incident, "confirmed", fact.at, fact.id, fact.causes)
-            return _raise_milestone_count(incident, "confirmed", payload.confirmations)
+            return _increase_milestone_count_to(incident, "confirmed", payload.confirmations)
         case ProbeMissed() if payload.target == incident.subject:
             known = incident.milestone("missed probe").count
-            return _raise_milestone_count(
+            return _increase_milestone_count_to(
                 _record_missed_probes(incident, cluster), "missed probe", known + 1
             )
         case _:
@@ -66,18 +66,18 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
     for miss in cluster.missed_probes(incident.subject):
         if miss.at >= incident.began:
             incident = _record_milestone(incident, "missed probe", miss.at, miss.id)
-            incident = _raise_milestone_count(incident, "missed probe", 1)
+            incident = _increase_milestone_count_to(incident, "missed probe", 1)
     return incident
 
 
-def _record_oldest_hint(incident: Incident, fact: Fact, pulse: PulseReported) -> Incident:
+def _record_first_hint_time(incident: Incident, fact: Fact, metrics: PulseReported) -> Incident:
     """Record in the incident when the first write for the failed member was stored on a fallback
     node.
 
     The time comes from the oldest hint in a node's periodic report, because nodes don't emit an
     event for every hint.
     """
-    for depth in pulse.hints:
+    for depth in metrics.hints:
         if depth.target == incident.subject and depth.count:
             if depth.oldest_at < incident.began:
                 return incident  # The hint is left over from an earlier failure.
@@ -101,7 +101,7 @@ def _record_milestone(
     )
 
 
-def _raise_milestone_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
+def _increase_milestone_count_to(incident: Incident, name: MilestoneName, count: int) -> Incident:
     old = incident.milestone(name)
     if not old.at or count <= old.count:
         return incident

@@ -226,7 +226,7 @@ class Incident(Struct, frozen=True):
         return bool(back.ended) and not back.overtaken
 
 
-def expand_per_affected_node(incidents: Iterable[Incident]) -> list[Incident]:
+def one_incident_per_node(incidents: Iterable[Incident]) -> list[Incident]:
     """Repeat a split for each node that it cuts off, because scripts look incidents up by node."""
     return [replace(each, subject=name) for each in incidents for name in each.subjects]
 

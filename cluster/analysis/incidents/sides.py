@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
+from cluster.analysis.incidents.member_views import ObservedCluster, PeerStatus
 from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 
 
-def sides_from_faults(cluster: ObservedCluster) -> SplitSides:
+def split_sides_from_faults(cluster: ObservedCluster) -> SplitSides:
     """Return the sides into which the active partitions and isolations divide the nodes."""
     faults = [fault for fault in cluster.faults if fault.kind in ("partition", "isolate")]
     groups: dict[tuple[bool, ...], list[NodeId]] = {}
@@ -21,14 +21,14 @@ def sides_from_faults(cluster: ObservedCluster) -> SplitSides:
     return _sort_live_sides(cluster, groups.values())
 
 
-def sides_from_member_views(
+def detect_split_from_gossip(
     cluster: ObservedCluster, reporter: NodeId, since: TimeUs
 ) -> SplitSides:
     """Return the sides of a split, if `reporter` and another live node have declared each other
     dead after the time `since`. A node that merely hasn't learned of a peer's return forms no side.
     """
 
-    def accusation(observer: NodeId, name: NodeId) -> Opinion | None:
+    def accusation(observer: NodeId, name: NodeId) -> PeerStatus | None:
         opinion = cluster.node(observer).opinions.get(name)
         is_current = opinion is not None and opinion.epoch >= cluster.node(name).epoch
         return opinion if opinion and is_current and opinion.reports_failure else None
@@ -43,7 +43,9 @@ def sides_from_member_views(
     if not any(has_declared(reporter, n) and has_declared(n, reporter) for n in live):
         return ()
     accused = {name: {other for other in live if accusation(name, other)} for name in live}
-    return sides_from_faults(cluster) or _sort_live_sides(cluster, connected_components(accused))
+    return split_sides_from_faults(cluster) or _sort_live_sides(
+        cluster, connected_components(accused)
+    )
 
 
 def _sort_live_sides(cluster: ObservedCluster, groups: Iterable[Collection[NodeId]]) -> SplitSides:

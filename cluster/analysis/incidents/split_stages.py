@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import Opinion
+from cluster.analysis.incidents.member_views import PeerStatus
 from cluster.analysis.incidents.model import Incident
-from cluster.analysis.incidents.sides import sides_from_faults
+from cluster.analysis.incidents.sides import split_sides_from_faults
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import format_names
 from cluster.facts import HintsDelivered, NameWon, PartitionFilled, SiblingsKept
@@ -24,12 +24,12 @@ CONFLICTS_MAX: Final = 500
 """Maximum number of keys with siblings, and of merged rooms, that a split records."""
 
 
-class _CrossSideView(NamedTuple):
+class _StatusAcrossSplit(NamedTuple):
     """A live node's opinion of a live node on another side."""
 
     observer: NodeId
     name: NodeId
-    opinion: Opinion
+    opinion: PeerStatus
 
 
 def with_merge_conflict(incident: Incident, payload: SiblingsKept | NameWon) -> Incident:
@@ -50,7 +50,7 @@ def update_split_stages(update: IncidentUpdate) -> None:
     side_of = {name: index for index, side in enumerate(sides) for name in side}
     live = [name for name in side_of if cluster.is_live(name)]
     crossings = [
-        _CrossSideView(observer, name, opinion)
+        _StatusAcrossSplit(observer, name, opinion)
         for observer in live
         for name in live
         if side_of[observer] != side_of[name]
@@ -77,7 +77,7 @@ def update_split_stages(update: IncidentUpdate) -> None:
         _update_rebuild_stage(update, crossings)
 
 
-def _update_detection_stages(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
+def _update_detection_stages(update: IncidentUpdate, views: list[_StatusAcrossSplit]) -> None:
     began = update.incident.began
     update.begin_stage("silent", began, NOBODY, update.incident.milestone("fault").causes)
     update.set_wait_reason("silent", "a node to detect the split", code="detection")
@@ -102,14 +102,16 @@ def _update_detection_stages(update: IncidentUpdate, views: list[_CrossSideView]
         update.end_stage("dead", *max(declared))
 
 
-def _is_split_healed(update: IncidentUpdate, views: list[_CrossSideView]) -> bool:
+def _is_split_healed(update: IncidentUpdate, views: list[_StatusAcrossSplit]) -> bool:
     """Return whether the injected faults have ended, a node has reached another side again, or only
     one side still runs.
     """
     cluster, fault = update.cluster, update.incident.fault
     since = update["dead"].began
     reached = [o.state is ALIVE and o.since > since for _, _, o in views]
-    if sides_from_faults(cluster):  # Another tool can heal the links without ending the fault.
+    if split_sides_from_faults(
+        cluster
+    ):  # Another tool can heal the links without ending the fault.
         return bool(since and reached) and all(reached)
     if fault == "cut" and not any(each.kind == "cut" for each in cluster.faults):
         return True
@@ -131,7 +133,7 @@ def _update_hints_stage(update: IncidentUpdate, hint_counts: dict[NodeId, int]) 
         )
 
 
-def _update_rebuild_stage(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
+def _update_rebuild_stage(update: IncidentUpdate, views: list[_StatusAcrossSplit]) -> None:
     """Update the stage in which a side with a majority builds a ring without the other sides."""
     cluster = update.cluster
     removals = [(o.since, n) for n, _, o in views if o.state is MemberState.REMOVED]
@@ -142,7 +144,7 @@ def _update_rebuild_stage(update: IncidentUpdate, views: list[_CrossSideView]) -
         return
     update.begin_stage("rebuilt", max(at, update.incident.began), first)
     if isinstance(update.fact.payload, PartitionFilled):
-        update.increment_rebuilt_count()
+        update.record_rebuilt_replica()
     side = [c for c in views if not update.incident.separates(c.observer, first)]
     lagging = {c.observer for c in side if c.name in cluster.node(c.observer).ring_members}
     receiving = {c.observer for c in side if cluster.node(c.observer).pending_partitions}
@@ -155,7 +157,7 @@ def _update_rebuild_stage(update: IncidentUpdate, views: list[_CrossSideView]) -
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
 
-def _update_rejoin_stage(update: IncidentUpdate, views: list[_CrossSideView]) -> None:
+def _update_rejoin_stage(update: IncidentUpdate, views: list[_StatusAcrossSplit]) -> None:
     back = update["back"]
     if unaware := {c.observer for c in views if c.opinion.reports_failure}:
         waiting = f"{format_names(unaware)} to mark the other side as alive"

@@ -1,18 +1,18 @@
 """The rules that decide when each stage of an incident begins and ends, and what it waits for.
 
-`advance_stages` applies the rules in order after each fact. A rule examines the combined state that
+`advance_incident_stages` applies the rules in order after each fact. A rule examines the combined state that
 the nodes have reported (`ObservedCluster`) instead of a single fact, so the arrival order of facts
 doesn't matter. A live node is a running node whose facts are being received. The opinions of other
 nodes are unknown. A network split has its own rules for the earlier stages, in `split_stages`.
 
 To add a stage, add its name to `model.StageName`, write a rule here, and call the rule from
-`advance_stages`. To use a new kind of fact in a stage, see `log`.
+`advance_incident_stages`. To use a new kind of fact in a stage, see `log`.
 """
 
 from __future__ import annotations
 
-from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
-from cluster.analysis.incidents.milestones import with_milestones
+from cluster.analysis.incidents.member_views import ObservedCluster, PeerStatus
+from cluster.analysis.incidents.milestones import with_updated_milestones
 from cluster.analysis.incidents.model import (
     Incident,
     StageName,
@@ -37,11 +37,11 @@ from cluster.values.faults import FAULTS
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
 
 
-def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
+def advance_incident_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
     """Update the stages of an incident for one new event, `fact`, and return the updated incident.
     The event must already have been applied to `cluster`.
     """
-    update = IncidentUpdate(with_milestones(incident, cluster, fact), cluster, fact)
+    update = IncidentUpdate(with_updated_milestones(incident, cluster, fact), cluster, fact)
     _update_recovery_stages(update)
     after = update.to_incident()
     if not cluster.by_subject.tables:
@@ -55,7 +55,7 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
     if update.incident.sides:
         update_split_stages(update)
     else:
-        _update_stage_counts(update)
+        _count_transfers_and_hints(update)
         _update_detection_stages(update)
         _update_hints_stage(update)
         _update_rebuild_stage(update)
@@ -66,13 +66,13 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
             return
         _update_catch_up_stage(update)
     _update_anti_entropy_stage(update)
-    _update_view_agreement_stage(update)
+    _update_convergence_stage(update)
 
 
-def _update_stage_counts(update: IncidentUpdate) -> None:
+def _count_transfers_and_hints(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
-        update.increment_rebuilt_count()
+        update.record_rebuilt_replica()
     elif (
         isinstance(payload, HintsDelivered)
         and payload.target == update.subject
@@ -98,7 +98,7 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     if not accused or (len(accused) < len(update.views) and not current):
         return
     since, first = min((o.suspected_at or o.since, n) for n, o in (current or accused).items())
-    update.move_transition_earlier("silent", "suspected", since, first)
+    update.backdate_stage_start("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end_stage("silent", since, first)
         update.begin_stage("suspected", max(since, update.incident.began), first)
@@ -111,7 +111,7 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
         update.set_wait_reason("suspected", waiting, due, code="refutation", nodes=accused)
         return
     declarer = min(_current_failure_reports(update, dead) or dead, key=lambda n: (dead[n].since, n))
-    update.move_transition_earlier("suspected", "dead", dead[declarer].since, declarer)
+    update.backdate_stage_start("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
         update.end_stage("suspected", dead[declarer].since, declarer)
         update.begin_stage("dead", max(dead[declarer].since, suspected.began), declarer)
@@ -125,8 +125,8 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
 
 
 def _current_failure_reports(
-    update: IncidentUpdate, reports: dict[NodeId, Opinion]
-) -> dict[NodeId, Opinion]:
+    update: IncidentUpdate, reports: dict[NodeId, PeerStatus]
+) -> dict[NodeId, PeerStatus]:
     """Return the reports that marked the member as suspect or dead during this incident.
 
     Older reports are omitted, because they can be left over from an earlier failure of the same
@@ -144,7 +144,7 @@ def _update_hints_stage(update: IncidentUpdate) -> None:
     """
     if update["rebuilt"].began:
         return
-    hint_counts = update.cluster.hint_counts_for(update.subject)
+    hint_counts = update.cluster.hint_counts_by_holder(update.subject)
     total = sum(hint_counts.values())
     if total and not update["back"].began:
         first = update.incident.milestone("fallback write")
@@ -174,7 +174,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         for n, o in update.accusing.items()
         if o.state is MemberState.REMOVED and o.epoch >= update.incident.epoch
     }
-    if removed_at and not _is_member_irreplaceable(update):
+    if removed_at and not _is_failover_impossible(update):
         at, first = min((since, n) for n, since in removed_at.items())
         update.end_stage("hints", at, first)
         update.begin_stage("rebuilt", max(at, update.incident.began), first)
@@ -200,7 +200,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
 
-def _is_member_irreplaceable(update: IncidentUpdate) -> bool:
+def _is_failover_impossible(update: IncidentUpdate) -> bool:
     """Return whether the architecture can't hand the failed member's work to other nodes, as with a
     single master. The incident then lasts until the member returns.
     """
@@ -384,7 +384,7 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
         update.skip_stages("returned")
         return
     update.begin_stage("returned", update["back"].ended, update["back"].witness)
-    hint_counts = cluster.hint_counts_for(subject)
+    hint_counts = cluster.hint_counts_by_holder(subject)
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
     total = total_hints_to_deliver(
@@ -456,7 +456,7 @@ def _mark_awaiting_reports(update: IncidentUpdate, stage: StageName, nodes: list
     )
 
 
-def _update_view_agreement_stage(update: IncidentUpdate) -> None:
+def _update_convergence_stage(update: IncidentUpdate) -> None:
     """Update the "one view" stage of an incident. The stage follows all others, and ends when all
     live nodes agree on the members and the ring.
     """

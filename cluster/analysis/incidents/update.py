@@ -47,7 +47,7 @@ class IncidentUpdate:
         self.stages: dict[StageName, IncidentStage] = {
             stage.name: stage for stage in incident.stages
         }
-        self.views = cluster.opinions_about(incident.subject)
+        self.views = cluster.status_by_observer(incident.subject)
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
         self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
@@ -89,7 +89,7 @@ class IncidentUpdate:
         """Reset a stage to its initial state, discarding its progress."""
         self.stages[name] = IncidentStage(name)
 
-    def move_transition_earlier(
+    def backdate_stage_start(
         self, previous_stage: StageName, name: StageName, at: TimeUs, observer: NodeId
     ) -> None:
         """Move the boundary between two consecutive stages back to the time `at`. The stage
@@ -139,7 +139,7 @@ class IncidentUpdate:
         if self.stages[name].count != item_count:
             self.stages[name] = replace(self.stages[name], count=item_count)
 
-    def increment_rebuilt_count(self) -> None:
+    def record_rebuilt_replica(self) -> None:
         """Count the transfer that the current fact reports, up to the number of replicas that the
         subjects had. A ring change also moves a few replicas only to balance the load.
 

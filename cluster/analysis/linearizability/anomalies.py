@@ -57,7 +57,7 @@ def find_impossible_read(key_history: KeyHistory) -> Anomaly | None:
         values = " and ".join(_format_value(value) for value in multi_read.read_values)
         message = f"a read of {_format_value(multi_read.key)} returned multiple values: {values}"
         anomalies.append(Anomaly("two values at once", message, (multi_read,)))
-    unexplained = key_history.unexplained_values(None)
+    unexplained = key_history.find_phantom_values(None)
     if unexplained:
         first = min(unexplained, key=lambda n: n.read.ended if n.read is not None else NEVER)
         assert first.read is not None, (
@@ -79,7 +79,7 @@ def classify_anomaly(
     stale = key_history.find_stale_reads()
     if stale:
         worst = min(stale, key=lambda s: s.read.ended)
-        return _describe_missed_write(worst.read, worst.missed, counterexample, history)
+        return _classify_missed_write(worst.read, worst.missed, counterexample, history)
     reads = sorted(key_history.reads, key=lambda read: read.ended)
     for earlier in reads:
         for later in reads:
@@ -101,9 +101,9 @@ def classify_anomaly(
     return Anomaly("no order", message, sort_by_start(*counterexample))
 
 
-def _describe_missed_write(
+def _classify_missed_write(
     read: ClientOperation,
-    missed: ClientOperation,
+    missed_write: ClientOperation,
     counterexample: Sequence[ClientOperation],
     history: Sequence[ClientOperation],
 ) -> Anomaly:
@@ -112,13 +112,13 @@ def _describe_missed_write(
         for op in counterexample
         if op.kind == "write" and op.may_have_applied and op.value in read.read_values[:1]
     ]
-    operations = sort_by_start(read, missed, *observed_writes)
+    operations = sort_by_start(read, missed_write, *observed_writes)
     key, result = _format_value(read.key), _format_read(read)
-    if missed.kind == "delete":
+    if missed_write.kind == "delete":
         message = f"a read of {key} returned {result} after a delete of the key was acknowledged"
         return Anomaly("deleted value came back", message, operations)
-    value = _format_value(missed.value)
-    if _was_lost(missed, history):
+    value = _format_value(missed_write.value)
+    if _was_lost(missed_write, history):
         message = (
             f"the write of {value} to {key} was acknowledged but never read; later reads "
             f"returned {result}"

@@ -20,7 +20,7 @@ from cluster.analysis.linearizability.anomalies import (
     find_impossible_read,
 )
 from cluster.analysis.linearizability.counterexamples import (
-    find_contradiction,
+    find_write_order_cycle,
     shrink_counterexample,
 )
 from cluster.analysis.linearizability.search import (
@@ -109,7 +109,7 @@ def check_key_linearizable(
     written = {op.value for op in relevant if op.kind == "write"}
     if any(value not in written for op in relevant for value in op.read_values):
         return KeyVerdict(key, "undecided", len(relevant))
-    core = find_contradiction(relevant)
+    core = find_write_order_cycle(relevant)
     if core:
         return KeyVerdict(key, "no", len(relevant), 0, classify_anomaly(core, relevant))
     result = find_linearization(to_register_steps(relevant), states_max)

@@ -1,6 +1,6 @@
 """Two functions find small counterexamples:
 
-- `find_contradiction` uses *zones* (Gibbons and Korach, "Testing Shared Memories", 1997, section
+- `find_write_order_cycle` uses *zones* (Gibbons and Korach, "Testing Shared Memories", 1997, section
   4). If a value has exactly one write, that write and its reads are adjacent in every valid order
   and form a *cluster*. One cluster must precede another if any of its operations ended before any
   of the other's began. Two clusters that must each precede the other are a contradiction. Without
@@ -24,7 +24,7 @@ from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
 from cluster.analysis.linearizability.search import find_linearization, to_register_steps
 
 
-class WriteReadGroup(Struct, frozen=True):
+class WriteWithReads(Struct, frozen=True):
     """A group of operations that consists of the only write of a value and all reads of that value."""
 
     operations: tuple[ClientOperation, ...]
@@ -35,7 +35,7 @@ class WriteReadGroup(Struct, frozen=True):
     latest_start: int
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
-    def violating_operations(self, other: WriteReadGroup) -> list[ClientOperation]:
+    def violating_operations(self, other: WriteWithReads) -> list[ClientOperation]:
         """Return the operations that prove a violation of linearizability. They show that this
         group of operations must come both before and after the group `other`, which is impossible.
         """
@@ -47,7 +47,7 @@ class WriteReadGroup(Struct, frozen=True):
         return witnesses
 
 
-def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
+def find_write_order_cycle(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
     """Look for two values that must each have been written before the other, which is impossible.
     Return the operations that prove this contradiction.
 
@@ -55,13 +55,13 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
     pair that occurred first.
     """
     ranked = sorted(group_reads_by_write(operations), key=lambda cluster: cluster.earliest_end)
-    latest: list[tuple[WriteReadGroup, ...]] = [()]
+    latest: list[tuple[WriteWithReads, ...]] = [()]
     """Element n contains the two clusters with the greatest `latest_start` among the first n clusters.
     """
     for cluster in ranked:
         top = sorted((*latest[-1], cluster), key=lambda c: c.latest_start, reverse=True)
         latest.append(tuple(top[:2]))
-    best: tuple[int, WriteReadGroup, WriteReadGroup] | None = None
+    best: tuple[int, WriteWithReads, WriteWithReads] | None = None
     reach = 0
     for cluster_a in sorted(ranked, key=lambda cluster: cluster.latest_start):
         while reach < len(ranked) and ranked[reach].earliest_end < cluster_a.latest_start:
@@ -78,7 +78,7 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
     )
 
 
-def group_reads_by_write(operations: Sequence[ClientOperation]) -> list[WriteReadGroup]:
+def group_reads_by_write(operations: Sequence[ClientOperation]) -> list[WriteWithReads]:
     """Group each write with the reads of its value, for every value that was written exactly once.
 
     If the key was never deleted, the reads that found no value also form a group.
@@ -92,7 +92,7 @@ def group_reads_by_write(operations: Sequence[ClientOperation]) -> list[WriteRea
             times = 2 if op.retried or op.kind == "delete" else 1
             writes[value] = writes.get(value, 0) + times
     return [
-        WriteReadGroup(
+        WriteWithReads(
             tuple(group),
             -1 if value is None else min(op.applied_no_later_than for op in group),
             max(op.invoked for op in group),
@@ -159,7 +159,7 @@ def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[Cli
 def _as_pending(op: ClientOperation) -> ClientOperation:
     if op.outcome != "ok":
         return op
-    return replace(op.as_base_operation(), ended=0, outcome="maybe", retried=False)
+    return replace(op.without_subclass_fields(), ended=0, outcome="maybe", retried=False)
 
 
 def _remove_operations(

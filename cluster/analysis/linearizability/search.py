@@ -83,8 +83,8 @@ def find_linearization(steps: Sequence[RegisterStep], states_max: int) -> Search
     more than `states_max` states.
     """
     search = _LinearizationSearch(_simplify_steps(steps))
-    visited: set[_State] = set()
-    stack: list[Iterator[_State]] = [iter([search.apply_forced_steps(0, ABSENT)])]
+    visited: set[_SearchState] = set()
+    stack: list[Iterator[_SearchState]] = [iter([search.linearize_safe_steps(0, ABSENT)])]
     while stack:
         state = next(stack[-1], None)
         if state is None:
@@ -99,7 +99,7 @@ def find_linearization(steps: Sequence[RegisterStep], states_max: int) -> Search
     return SearchResult("no", len(visited))
 
 
-_State = tuple[int, str]
+_SearchState = tuple[int, str]
 """A search state: a bit mask of the placed steps, and the register's value after those steps."""
 
 
@@ -122,33 +122,35 @@ class _LinearizationSearch:
             kind = self._reads if step.reads else self._writes
             kind[step.value] = kind.get(step.value, 0) | bit
 
-    def is_complete(self, state: _State) -> bool:
+    def is_complete(self, state: _SearchState) -> bool:
         return not self._required & ~state[0]
 
-    def apply_forced_steps(self, done_mask: int, value: str) -> _State:
+    def linearize_safe_steps(self, done_mask: int, register_value: str) -> _SearchState:
         """Extend a partial ordering with the operations that can safely come next, such as reads of
         the current value. These operations need no backtracking. Return the new search state.
         """
         while True:
             candidates = self._next_step_indexes(done_mask)
             matching_reads = [
-                p for p in candidates if self._steps[p].reads and self._steps[p].value == value
+                p
+                for p in candidates
+                if self._steps[p].reads and self._steps[p].value == register_value
             ]
             for index in matching_reads:
                 done_mask |= 1 << index
             if matching_reads:
                 continue
-            if self._pending_read_mask(value, done_mask):
-                return done_mask, value
+            if self._pending_read_mask(register_value, done_mask):
+                return done_mask, register_value
             unread_write = next(
                 (p for p in candidates if self._is_unread_write(p, done_mask)), None
             )
             if unread_write is None:
                 return done_mask, _UNNEEDED
             done_mask |= 1 << unread_write
-            value = self._steps[unread_write].value
+            register_value = self._steps[unread_write].value
 
-    def successor_states(self, state: _State) -> Iterator[_State]:
+    def successor_states(self, state: _SearchState) -> Iterator[_SearchState]:
         """Yield each search state that results from appending one more write to the order. Writes
         that ended earlier are tried first.
         """
@@ -163,7 +165,7 @@ class _LinearizationSearch:
                 if step.value in tried or not self._pending_read_mask(step.value, placed):
                     continue
                 tried.add(step.value)
-            yield self.apply_forced_steps(placed | 1 << index, step.value)
+            yield self.linearize_safe_steps(placed | 1 << index, step.value)
 
     def _next_step_indexes(self, done_mask: int) -> list[int]:
         """Return the indexes of the operations that can come next in the order, sorted by start

@@ -24,11 +24,11 @@ from cluster.experiments.pairs import model as pair_record
 from cluster.experiments.pairs.harness import POINTS, QUIET, ExperimentCluster, QuizClient
 from cluster.experiments.pairs.model import (
     AssertionResult,
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentRecord,
     ExperimentRun,
-    Pair,
-    Progress,
-    Variant,
+    ProgressLogger,
 )
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.sim.cluster import SimulatedCluster, TimedResponse
@@ -46,7 +46,9 @@ def play(current: Any) -> Callable[..., ExperimentRecord]:
     pair = current.__self__
     renames = RENAMED.get(pair.experiment.__module__, {}).get(pair.experiment.__name__, {})
 
-    def wrapper(seed: int, progress: Progress | None = None, *args: Any, **kwargs: Any) -> Any:
+    def wrapper(
+        seed: int, progress: ProgressLogger | None = None, *args: Any, **kwargs: Any
+    ) -> Any:
         def experiment(run: ExperimentRun) -> Any:
             return with_renames(pair.experiment, renames)(run, *args, **kwargs)
 
@@ -61,8 +63,10 @@ def play_overlay(seed: int, note: Any, peers: int = overlay_simulation.PEERS) ->
     return overlay_simulation.run_overlay_experiment(run, peers)
 
 
-def pair(current: type[Pair]) -> Any:
-    def create(name: str, number: int, dont: str, do: str, play: Callable[..., Any]) -> Pair:
+def pair(current: type[ExperimentDefinition]) -> Any:
+    def create(
+        name: str, number: int, dont: str, do: str, play: Callable[..., Any]
+    ) -> ExperimentDefinition:
         def experiment(run: ExperimentRun) -> Any:
             outcome = play(run.seed, run._progress)
             run.steps.extend(outcome.steps)
@@ -114,11 +118,11 @@ class Stage(ExperimentCluster):
 
     def __init__(
         self,
-        way: Variant,
+        way: DesignVariant,
         seed: int,
         size: int,
         config: Config = QUIET,
-        progress: Progress | None = None,
+        progress: ProgressLogger | None = None,
         watcher: Any = None,
         ear: Any = None,
     ) -> None:

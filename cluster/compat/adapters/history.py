@@ -8,10 +8,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation, OperationKind, OperationOutcome, decode_value
-from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, dual_master_us
+from cluster.analysis.masters import (
+    DiscardedWrites,
+    MasterHistory,
+    MasterSpan,
+    split_brain_duration_us,
+)
 from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
-from cluster.lab.quiz_load import LoadHistory
+from cluster.lab.quiz_load import WorkloadHistory
 from cluster.sim.clients.keys import live_values
 from cluster.store.ring import fixed_master
 from cluster.values.members import NOBODY, NodeId
@@ -20,7 +25,7 @@ from cluster.values.versions import Versions
 
 
 def began(
-    self: LoadHistory,
+    self: WorkloadHistory,
     kind: OperationKind,
     key: str,
     at: int,
@@ -30,12 +35,12 @@ def began(
     return self.begin_operation(kind, key, at, value, read).number
 
 
-def asks(self: LoadHistory, number: int, node: NodeId) -> None:
+def asks(self: WorkloadHistory, number: int, node: NodeId) -> None:
     self.operations[number].node = node
 
 
 def ended(
-    self: LoadHistory,
+    self: WorkloadHistory,
     number: int,
     outcome: OperationOutcome,
     at: int,
@@ -48,12 +53,12 @@ def ended(
     self.end(operation, outcome, at, tuple(map(decode_value, told)))
 
 
-def waiting_to_write(self: LoadHistory) -> int | None:
+def waiting_to_write(self: WorkloadHistory) -> int | None:
     return self.oldest_pending_start(writes_only=True)
 
 
-def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
-    return tuple(operation.as_base_operation() for operation in self.operations.values())
+def operations(self: WorkloadHistory) -> tuple[ClientOperation, ...]:
+    return tuple(operation.without_subclass_fields() for operation in self.operations.values())
 
 
 def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
@@ -101,7 +106,7 @@ class Thrones:
         return tuple(sorted(self._since))
 
     def dual_us(self, now: int) -> int:
-        return dual_master_us([*self._finished, *self._open()], now)
+        return split_brain_duration_us([*self._finished, *self._open()], now)
 
     def reigns(self) -> tuple[MasterSpan, ...]:
         return (*self._finished[: self._reigns_max], *self._open())

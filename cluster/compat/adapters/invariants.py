@@ -9,7 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.compat.adapters.operations import record_of
-from cluster.sim.clients.keys import KeyLog
+from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.invariants import base as invariants
 from cluster.sim.invariants.durability import (
     HistoryInvariant,
@@ -34,13 +34,13 @@ LostSince = Callable[[NodeId, int, bytes], bool]
 
 def _inputs(
     world: Any = None,
-    history: KeyLog | None = None,
+    history: KeyOperationLog | None = None,
     write_quorum: int = 0,
     lost_since: LostSince | None = None,
 ) -> invariants.InvariantContext:
     faults: Any = SimpleNamespace(lost_since=lost_since)
     return invariants.InvariantContext(
-        world, KeyLog() if history is None else history, faults, write_quorum
+        world, KeyOperationLog() if history is None else history, faults, write_quorum
     )
 
 
@@ -72,11 +72,11 @@ class Answers(_Listener, ResponseInvariant):
         super().__init__(_inputs(world, None, write_quorum, lost_since))
 
     @property
-    def history(self) -> KeyLog:
+    def history(self) -> KeyOperationLog:
         return self.log
 
     @history.setter
-    def history(self, history: KeyLog) -> None:
+    def history(self, history: KeyOperationLog) -> None:
         self.log = history
 
     def siblings(self, key: bytes, versions: Versions, where: str) -> None:
@@ -106,7 +106,7 @@ class Dots(UniqueDotInvariant):
 
 
 class _OnHistory(_Listener):
-    def __init__(self, history: KeyLog, write_quorum: int, lost_since: LostSince) -> None:
+    def __init__(self, history: KeyOperationLog, write_quorum: int, lost_since: LostSince) -> None:
         super().__init__(_inputs(None, history, write_quorum, lost_since))
 
 
@@ -140,7 +140,7 @@ class Incidents(IncidentInvariant):
 
 
 class Readable(_Listener, OwnerHasDataInvariant):
-    def __init__(self, world: World, history: KeyLog) -> None:
+    def __init__(self, world: World, history: KeyOperationLog) -> None:
         super().__init__(replace(_inputs(world, history), failure_free=True))
 
     hear = OwnerHasDataInvariant.on_fact

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.config import PROFILES, RoomsConfig
-from cluster.inputs import Received, Requested
+from cluster.inputs import PacketReceived, RequestReceived
 from cluster.membership.identity import ClusterIdentity
 from cluster.messages import Refusal, RoomAsk
 from cluster.outbox import Outbox
@@ -46,7 +46,7 @@ def count_valid_votes(self: Any) -> int:
 
 def fence_message(self: Any, partition: int, key: bytes, versions: Any) -> str:
     """Return the error message for a write that a newer fencing token blocks, or an empty string."""
-    token = self.find_blocking_token(partition, key, versions)
+    token = self.find_newer_fencing_token(partition, key, versions)
     return format_fence_error(token, self._out.name) if token.number else ""
 
 
@@ -71,11 +71,11 @@ def feed(self: Any, event: object) -> None:
 
 
 def arrived(self: Any, packet: Any, source: Any, size: int) -> None:
-    self.arrived([Received(packet, source, size)])
+    self.arrived([PacketReceived(packet, source, size)])
 
 
 def ask(self: Any, request_id: Any, request: Any, asker: object) -> None:
-    self.ask([Requested(request_id, request)], asker)
+    self.ask([RequestReceived(request_id, request)], asker)
 
 
 def frame(self: Any, stream: object, data: memoryview) -> None:

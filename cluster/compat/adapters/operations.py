@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from cluster.analysis.history import OperationLog, decode_value
 from cluster.compat.aliases import deprecated
-from cluster.sim.clients.keys import UPDATES, KeyLog, KeyOperation, live_values
+from cluster.sim.clients.keys import UPDATES, KeyOperation, KeyOperationLog, live_values
 from cluster.sim.clients.rooms import RoomOperation
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
@@ -220,7 +220,7 @@ operations = property(lambda log: views(log, log.operations.values()))
 writes = property(lambda log: {key.encode(): views(log, ops) for key, ops in log.changes.items()})
 
 
-def events(self: KeyLog) -> list[dict[str, Any]]:
+def events(self: KeyOperationLog) -> list[dict[str, Any]]:
     """Return invocations and completions in time order, as rows in Jepsen's format."""
     types = {"ok": "ok", "failed": "fail", "maybe": "info"}
     rows: list[dict[str, Any]] = []
@@ -246,7 +246,7 @@ by_value = property(_by_value)
 
 
 def begin_op(
-    self: KeyLog,
+    self: KeyOperationLog,
     client: int,
     kind: str,
     key: bytes,
@@ -270,9 +270,9 @@ def begin_op(
     return op
 
 
-def seen_by(self: KeyLog, key: bytes, versions: Versions) -> int:
+def seen_by(self: KeyOperationLog, key: bytes, versions: Versions) -> int:
     values = [decode_value(each.value) for each in versions.siblings if each.value is not None]
-    numbers = self.find_write_numbers(
+    numbers = self.find_write_ids(
         decode_value(key), values, saw_tombstone=len(values) < len(versions.siblings)
     )
     return _as_bits(self, decode_value(key), numbers)
@@ -281,7 +281,7 @@ def seen_by(self: KeyLog, key: bytes, versions: Versions) -> int:
 class _Changes(dict[str, list[KeyOperation]]):
     """The dictionary `KeyLog.changes`, which can also be called like the old method."""
 
-    log: KeyLog
+    log: KeyOperationLog
 
     def __call__(self, key: bytes) -> list[Op]:
         deprecated("History.changes() is now KeyLog.updates()")
@@ -289,7 +289,7 @@ class _Changes(dict[str, list[KeyOperation]]):
         return views(self.log, records) if records and records[0].kind in UPDATES else []
 
 
-def _callable_changes(log: KeyLog) -> _Changes:
+def _callable_changes(log: KeyOperationLog) -> _Changes:
     if not isinstance(found := vars(log)["changes"], _Changes):
         found = vars(log)["changes"] = _Changes(found)
         found.log = log
@@ -299,7 +299,7 @@ def _callable_changes(log: KeyLog) -> _Changes:
 class _ChangesProperty(property):
     """The property that supplies `_Changes`. On the class, it acts as the unbound method."""
 
-    def __call__(self, log: KeyLog, /, key: bytes) -> list[Op]:
+    def __call__(self, log: KeyOperationLog, /, key: bytes) -> list[Op]:
         return _callable_changes(log)(key)
 
 

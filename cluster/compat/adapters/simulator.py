@@ -13,7 +13,7 @@ from cluster.config import MS, Config
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.messages import Refusal, WriteResponse
-from cluster.sim.clients.keys import KeyLog, MixedClients
+from cluster.sim.clients.keys import KeyOperationLog, MixedWorkloadClients
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.invariants.base import SimConfig
 from cluster.sim.simulator import PacketWatcher, World
@@ -33,7 +33,7 @@ class Overheard(World):
 class _Listener:
     """Passes each response to an old listener, with an `Op` in place of the current record."""
 
-    def __init__(self, log: KeyLog, listener: Any) -> None:
+    def __init__(self, log: KeyOperationLog, listener: Any) -> None:
         self._log, self._listener = log, listener
 
     def wrote(self, op: Any, response: Any) -> None:
@@ -43,7 +43,7 @@ class _Listener:
         self._listener.was_told(*views(self._log, [op]), response)
 
 
-class Clients(MixedClients):
+class Clients(MixedWorkloadClients):
     def __init__(self, world: World, options: Any, nodes: list[str], listeners: list[Any]) -> None:
         super().__init__(world, options, nodes)
         self.listeners = [_Listener(self.history, listener) for listener in listeners]
@@ -65,7 +65,7 @@ def ask_room(current: Callable[..., None]) -> Callable[..., None]:
 
 
 def agreed(self: Any) -> bool:
-    return self._cluster.views_agree()
+    return self._cluster.membership_and_ring_agree()
 
 
 def aftermath(current: Any) -> Any:

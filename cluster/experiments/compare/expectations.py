@@ -13,7 +13,7 @@ from cluster.experiments.compare.results import (
     SCHEDULES,
     ArchitectureResult,
     ScheduleName,
-    result_violations,
+    safety_violations,
 )
 from cluster.experiments.compare.schedules import CHURN_LASTING_US, LASTING_LEAST_US, WorkloadConfig
 from cluster.experiments.compare.simulated import ComparisonJob
@@ -44,7 +44,7 @@ class Expectation(Struct, frozen=True):
         return f"{self.architecture}/{self.schedule}"
 
 
-def expectation_job(expectation: Expectation, seed: int) -> ComparisonJob:
+def make_job_for_expectation(expectation: Expectation, seed: int) -> ComparisonJob:
     """Return the simulation parameters for checking an expectation with one seed.
 
     The workload is small, so that a thousand seeds can be run.
@@ -63,7 +63,7 @@ def expectation_job(expectation: Expectation, seed: int) -> ComparisonJob:
     return ComparisonJob(expectation.schedule, seed, expectation.architecture, lasting_us, load)
 
 
-def _unmet_data_loss_expectations(result: ArchitectureResult) -> list[str]:
+def _errors_unless_writes_lost(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
     if not result.measures.lost_count:
         problems.append("lost no acknowledged write")
@@ -73,7 +73,7 @@ def _unmet_data_loss_expectations(result: ArchitectureResult) -> list[str]:
 
 
 def _one_master_per_term_violations(result: ArchitectureResult) -> list[str]:
-    problems = result_violations(result)
+    problems = safety_violations(result)
     if result.commit_terms < 2:
         problems.append(
             f"acknowledged writes in {result.commit_terms} terms: the master never changed"
@@ -81,9 +81,9 @@ def _one_master_per_term_violations(result: ArchitectureResult) -> list[str]:
     return problems
 
 
-def _writes_on_all_nodes_violations(result: ArchitectureResult) -> list[str]:
+def _write_availability_violations(result: ArchitectureResult) -> list[str]:
     nodes_without_writes = [counts.node for counts in result.asked if not counts.written]
-    problems = result_violations(result)
+    problems = safety_violations(result)
     if len(result.asked) < 5 or nodes_without_writes:
         problems.append(
             f"acknowledged no write during the partition on {' '.join(nodes_without_writes) or 'some nodes'}"
@@ -91,7 +91,7 @@ def _writes_on_all_nodes_violations(result: ArchitectureResult) -> list[str]:
     return problems
 
 
-def _unmet_outage_expectations(result: ArchitectureResult) -> list[str]:
+def _errors_unless_total_outage(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
     if result.during.ok:
         problems.append(f"served {result.during.ok} requests after its master was killed")
@@ -109,7 +109,7 @@ EXPECTATIONS: Final = (
         "failover",
         "has two masters and loses acknowledged writes",
         0.95,
-        _unmet_data_loss_expectations,
+        _errors_unless_writes_lost,
     ),
     Expectation(
         "split-2-3",
@@ -123,26 +123,26 @@ EXPECTATIONS: Final = (
         "masterless",
         "loses no writes, accepts writes on every node, converges",
         1.0,
-        _writes_on_all_nodes_violations,
+        _write_availability_violations,
     ),
     Expectation(
         "kill-master",
         "single",
         "is unavailable with four nodes alive",
         1.0,
-        _unmet_outage_expectations,
+        _errors_unless_total_outage,
     ),
     Expectation(
         "kill-master",
         "primary",
         "is unavailable with four nodes alive",
         1.0,
-        _unmet_outage_expectations,
+        _errors_unless_total_outage,
     ),
 )
 
 KEPT_PROMISES: Final = tuple(
-    Expectation(schedule, architecture, "meets its guarantees", 1.0, result_violations)
+    Expectation(schedule, architecture, "meets its guarantees", 1.0, safety_violations)
     for architecture in sorted(SAFE_ARCHITECTURES)
     for schedule in SCHEDULES
     if schedule != "split-2-3"

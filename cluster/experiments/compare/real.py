@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.masters import clip_spans
+from cluster.analysis.masters import clip_spans_to_interval
 from cluster.api.client import KeyRequest
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.config import SECOND, ArchitectureName, DurationUs, TimeUs
@@ -31,14 +31,14 @@ from cluster.experiments.compare.schedules import (
     FOUNDERS,
     ScheduledClients,
     SchedulePlan,
+    generate_requests,
     plan_fault_schedule,
-    planned_requests,
     retarget_plan_to_master,
 )
 from cluster.experiments.compare.simulated import (
-    ComparedRun,
     ComparisonJob,
     ReplicaMoveCounter,
+    RunObservations,
     build_comparison,
     build_run_history,
     create_master_history,
@@ -138,7 +138,7 @@ first.
 """
 
 
-class ProcessNodes:
+class RealNodesAdapter:
     """Base class that implements `cluster_name.sim.clients.base.Nodes` with real processes and the system
     clock.
     """
@@ -196,7 +196,7 @@ class ProcessNodes:
         await self._connections.close()
 
 
-class LocalClusterNodes(ProcessNodes):
+class LocalClusterNodes(RealNodesAdapter):
     """An adapter through which clients send requests to a local cluster. It uses the same clock as
     the cluster's event timestamps.
     """
@@ -257,7 +257,7 @@ class RealProcessComparison:
             await self._subscriptions.close()
             await self._lab.stop()
 
-    async def _run(self, on_progress: ElapsedCallback) -> ComparedRun:
+    async def _run(self, on_progress: ElapsedCallback) -> RunObservations:
         job, nodes = self._job, self._nodes
         await self._lab.start()
         for name in FOUNDERS:
@@ -269,7 +269,7 @@ class RealProcessComparison:
         moves = ReplicaMoveCounter(plan.witness, (await self._node_snapshot(plan.witness)).ring)
         messages = self._subscriptions.messages
 
-        requests = planned_requests(
+        requests = generate_requests(
             RandomStreams(job.seed).stream("wishes"), job.load, plan.lasting_us
         )
         clients = ScheduledClients(nodes, self._names, requests, job.load)
@@ -287,16 +287,16 @@ class RealProcessComparison:
             fault_task.cancel()
         until = nodes.now
         settled = await self._wait_for_convergence()
-        final = await self._read_keys(sorted({planned.key for planned in requests}))
+        final = await self._read_values_by_key(sorted({planned.key for planned in requests}))
 
         masters = create_master_history(self._lab.architecture)
         for fact in self._subscriptions.facts():
             masters.apply_fact(fact)
             if fact.at > began:
                 moves.apply_fact(fact)
-        spans = clip_spans(masters.spans, began, until)
+        spans = clip_spans_to_interval(masters.spans, began, until)
         starts, ends = zip(*self._episode_spans, strict=True)
-        return ComparedRun(
+        return RunObservations(
             plan=replace(plan, fault_period_us=(min(starts), min(max(ends), plan.lasting_us))),
             master=master,
             evidence=build_run_history(job, plan, clients, spans, moves, final),
@@ -388,7 +388,7 @@ class RealProcessComparison:
             return False
         return len(http_addresses) == len(self._names) and await self._lab.wait_until_serving()
 
-    async def _read_keys(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
+    async def _read_values_by_key(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
         """Read every key, retrying on other nodes. Keys that no node returns are omitted from the
         result.
         """

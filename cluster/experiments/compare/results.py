@@ -2,7 +2,7 @@
 
 Times are in microseconds since the clients started. They start at 1, because the checkers use 0 to
 mean "never". All results of a comparison share one time axis. Every value in a result is measured.
-`comparison_violations` lists the guarantees that the results violate.
+`all_safety_violations` lists the guarantees that the results violate.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class ScheduleEvent(Struct, frozen=True):
     """True if a fault or membership change starts at this time, and False if one ends."""
 
 
-class RegisterVerdict(Struct, frozen=True):
+class LinearizabilityResult(Struct, frozen=True):
     """The result of the linearizability check on the heavily contended (hot) keys.
 
     A key is linearizable if a single order of its operations explains what every client observed.
@@ -106,7 +106,7 @@ class ArchitectureResult(Struct, frozen=True):
     """
     split_terms: tuple[int, ...]
     """Terms in which more than one node acknowledged writes as master."""
-    single: RegisterVerdict
+    single: LinearizabilityResult
     settled_us: int | None
     """Microseconds from the end of the workload until the nodes agreed and all replicas were equal,
     or None on timeout.
@@ -124,7 +124,7 @@ class ArchitectureResult(Struct, frozen=True):
         return self.measures.buckets
 
     @property
-    def moved_fraction(self) -> float:
+    def moved_replicas_fraction(self) -> float:
         """Fraction of all partition replicas that moved. It can exceed 1 if replicas moved
         repeatedly.
         """
@@ -161,17 +161,17 @@ Losses in the other architectures are expected. Rejecting a request never violat
 """
 
 
-def comparison_violations(comparison: Comparison) -> list[str]:
+def all_safety_violations(comparison: Comparison) -> list[str]:
     """Return one message for each guarantee that an architecture violated in a comparison."""
     return [
         f"{comparison.schedule}, seed {comparison.seed}: {row.architecture} {violation}"
         for row in comparison.rows
         if row.architecture in SAFE_ARCHITECTURES
-        for violation in result_violations(row)
+        for violation in safety_violations(row)
     ]
 
 
-def result_violations(result: ArchitectureResult) -> list[str]:
+def safety_violations(result: ArchitectureResult) -> list[str]:
     """Return one message for each safety guarantee that a single architecture's result violates."""
     measures = result.measures
     violations: list[str] = []

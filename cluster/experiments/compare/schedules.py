@@ -91,7 +91,7 @@ def plan_fault_schedule(name: ScheduleName, seed: int, duration_us: int = 0) -> 
     rng = RandomStreams(seed).stream(f"schedule/{name}")
     begins = BEFORE_US + rng.randrange(500 * MS)
     ends = duration_us - AFTER_US
-    episodes = _generate_episodes(name, rng, begins, ends)
+    episodes = _generate_faults(name, rng, begins, ends)
     last = max(min(e.ends_at_us, duration_us) for e in episodes)
     return SchedulePlan(
         name=name,
@@ -99,7 +99,7 @@ def plan_fault_schedule(name: ScheduleName, seed: int, duration_us: int = 0) -> 
         lasting_us=duration_us,
         episodes=episodes,
         fault_period_us=(begins, last),
-        marks=_schedule_events(episodes, duration_us),
+        marks=_to_timeline_events(episodes, duration_us),
         witness=next(n for n in reversed(FOUNDERS) if all(e.subject != n for e in episodes)),
     )
 
@@ -120,19 +120,19 @@ def retarget_plan_to_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
     episodes = tuple(
         replace(e, subject=swap(e.subject), peers=tuple(map(swap, e.peers))) for e in plan.episodes
     )
-    marks = _schedule_events(episodes, plan.lasting_us)
+    marks = _to_timeline_events(episodes, plan.lasting_us)
     return replace(plan, episodes=episodes, marks=marks, witness=swap(plan.witness))
 
 
-def _generate_episodes(
-    name: ScheduleName, rng: Random, start_us: int, end_us: int
+def _generate_faults(
+    schedule: ScheduleName, rng: Random, start_us: int, end_us: int
 ) -> tuple[TimedFault, ...]:
     def single_episode(
         kind: LastingFault, subject: str, duration_us: int, *peers: str
     ) -> tuple[TimedFault, ...]:
         return (TimedFault(1, kind, start_us, duration_us, subject, peers),)
 
-    match name:
+    match schedule:
         case "kill-one":  # The node usually restarts before it is removed from the ring.
             return single_episode("kill", rng.choice(FOUNDERS[1:]), end_us - start_us - SECOND)
         case "kill-master":
@@ -144,10 +144,10 @@ def _generate_episodes(
         case "grow-5-to-6":
             return single_episode("join", NEWCOMER, PERMANENT_US)
         case "churn":
-            return _churn_episodes(rng, start_us, end_us)
+            return _generate_churn_faults(rng, start_us, end_us)
 
 
-def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[TimedFault, ...]:
+def _generate_churn_faults(rng: Random, start_us: int, end_us: int) -> tuple[TimedFault, ...]:
     """Return six non-overlapping faults in random order, two of which target the master.
 
     n5 never has a fault, so that it can observe the ring changes.
@@ -175,11 +175,11 @@ def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[TimedFault
     return tuple(episodes)
 
 
-def _schedule_events(
-    episodes: tuple[TimedFault, ...], duration_us: int
+def _to_timeline_events(
+    faults: tuple[TimedFault, ...], duration_us: int
 ) -> tuple[ScheduleEvent, ...]:
     marks: list[ScheduleEvent] = []
-    for episode in episodes:
+    for episode in faults:
         start_label, end_label = _start_and_end_labels(episode)
         marks.append(ScheduleEvent(episode.at, start_label, harm=True))
         if episode.ends_at_us < duration_us:
@@ -187,10 +187,10 @@ def _schedule_events(
     return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
 
-def _start_and_end_labels(episode: TimedFault) -> tuple[str, str]:
+def _start_and_end_labels(fault: TimedFault) -> tuple[str, str]:
     """Return the display labels for the start and the end of a fault."""
-    name = episode.subject
-    match episode.kind:
+    name = fault.subject
+    match fault.kind:
         case "kill":
             return f"{name} is killed", f"{name} restarts"
         case "pause":
@@ -200,7 +200,7 @@ def _start_and_end_labels(episode: TimedFault) -> tuple[str, str]:
         case "leave":
             return f"{name} leaves", f"{name} rejoins"
         case _:
-            side = (name, *episode.peers)
+            side = (name, *fault.peers)
             rest = " ".join(other for other in FOUNDERS if other not in side)
             return f"{' '.join(side)} | {rest}", "the network heals"
 
@@ -251,7 +251,7 @@ class CommittedVersion(Struct, frozen=True):
     """Number of the client operation that made the write."""
 
 
-def planned_requests(
+def generate_requests(
     rng: Random, load: WorkloadConfig, duration_us: int
 ) -> tuple[PlannedRequest, ...]:
     """Generate all requests of a run, sorted by time in microseconds since the clients started."""
@@ -303,7 +303,9 @@ class ScheduledClients(KeyClients):
     def finished_operations(self) -> tuple[ClientOperation, ...]:
         """Return the finished operations in order of completion."""
         finished = [op for op in self.log.operations.values() if op.ended]
-        return tuple(op.as_base_operation() for op in sorted(finished, key=lambda op: op.ended))
+        return tuple(
+            op.without_subclass_fields() for op in sorted(finished, key=lambda op: op.ended)
+        )
 
     def _start_request(self, planned: PlannedRequest) -> None:
         hot = planned.key.startswith("h")

@@ -20,7 +20,12 @@ from msgspec.structs import replace
 from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.history import RunHistory
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
-from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, clip_spans
+from cluster.analysis.masters import (
+    DiscardedWrites,
+    MasterHistory,
+    MasterSpan,
+    clip_spans_to_interval,
+)
 from cluster.analysis.measures import KeyMoves, compute_run_metrics, count_replica_moves
 from cluster.config import (
     DEMO,
@@ -37,9 +42,9 @@ from cluster.experiments.compare.results import (
     BUCKET_US,
     ArchitectureResult,
     Comparison,
+    LinearizabilityResult,
     NodeRequestCounts,
     Progress,
-    RegisterVerdict,
     ScheduleName,
 )
 from cluster.experiments.compare.schedules import (
@@ -50,8 +55,8 @@ from cluster.experiments.compare.schedules import (
     ScheduledClients,
     SchedulePlan,
     WorkloadConfig,
+    generate_requests,
     plan_fault_schedule,
-    planned_requests,
     retarget_plan_to_master,
 )
 from cluster.experiments.compare.summary import summarize_result
@@ -137,7 +142,7 @@ SLOWEST_US: Final = (1_000, 1_500, 3_000, 6_000)
 """Candidate upper bounds of the network latency, in microseconds. The seed selects one per run."""
 
 
-class NotFormedError(Exception):
+class ClusterNotFormedError(Exception):
     """The initial nodes failed to form a cluster. This indicates a bug, not a result of the
     experiment.
     """
@@ -161,7 +166,7 @@ class ComparedCluster:
         self.faults.start_initial_nodes(list(FOUNDERS))
         if not self.world.run_until(self.is_stable, FORMED_WITHIN_US):
             kind = self.architecture.kind
-            raise NotFormedError(
+            raise ClusterNotFormedError(
                 f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
             )
         self.plan = retarget_plan_to_master(self.plan, self.master)
@@ -238,7 +243,7 @@ class ComparisonJob(Struct, frozen=True):
     load: WorkloadConfig = DEFAULT_LOAD
 
 
-class ComparedRun(Struct, frozen=True):
+class RunObservations(Struct, frozen=True):
     """The raw observations from one run, before they are evaluated."""
 
     plan: SchedulePlan
@@ -256,7 +261,7 @@ def simulate_and_evaluate(job: ComparisonJob) -> ArchitectureResult:
     return evaluate_run(job.architecture, run_simulation(job))
 
 
-def run_simulation(job: ComparisonJob) -> ComparedRun:
+def run_simulation(job: ComparisonJob) -> RunObservations:
     """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
     form.
     """
@@ -270,7 +275,7 @@ def run_simulation(job: ComparisonJob) -> ComparedRun:
     plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
     rng = RandomStreams(job.seed).stream("wishes")
-    requests = planned_requests(rng, job.load, plan.lasting_us)
+    requests = generate_requests(rng, job.load, plan.lasting_us)
     keys = sorted({planned.key for planned in requests})
     clients = ScheduledClients(world, compared.faults.expected, requests, job.load)
     moves = ReplicaMoveCounter(
@@ -286,11 +291,11 @@ def run_simulation(job: ComparisonJob) -> ComparedRun:
     compared.faults.heal()
     settled = compared.wait_for_convergence(keys)
     final = compared.read_final_values(keys)
-    spans = clip_spans(masters.spans, began, until)
+    spans = clip_spans_to_interval(masters.spans, began, until)
     history = build_run_history(job, plan, clients, spans, moves, final)
     discards = discarded_writes_since(masters, began)
     commits = tuple(clients.commits)
-    return ComparedRun(plan, master, history, commits, settled, messages, moves, discards)
+    return RunObservations(plan, master, history, commits, settled, messages, moves, discards)
 
 
 def build_run_history(
@@ -316,7 +321,7 @@ def build_run_history(
     )
 
 
-def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
+def evaluate_run(architecture: ArchitectureName, run: RunObservations) -> ArchitectureResult:
     """Compute the availability, data loss and consistency results of one run."""
     history, fault_span = run.evidence, run.plan.fault_period_us
     measures = compute_run_metrics(history, BUCKET_US)
@@ -363,7 +368,7 @@ def masters_by_term(commits: Iterable[CommittedVersion]) -> dict[int, set[str]]:
     return masters
 
 
-def check_hot_keys_linearizable(history: RunHistory) -> RegisterVerdict:
+def check_hot_keys_linearizable(history: RunHistory) -> LinearizabilityResult:
     """Check that the operations on the most contended keys are linearizable. The values that were
     read at the end of the run are part of the check.
     """
@@ -372,7 +377,7 @@ def check_hot_keys_linearizable(history: RunHistory) -> RegisterVerdict:
     after = max((max(op.ended, op.invoked) for op in history.operations), default=0) + 1
     result = check_linearizable(with_final_reads(hot, final, after))
     first = result.anomalies[0] if result.anomalies else None
-    return RegisterVerdict(
+    return LinearizabilityResult(
         answer=result.result,
         keys=len(result.verdicts),
         operations=sum(verdict.operations for verdict in result.verdicts),
@@ -449,7 +454,7 @@ def build_comparison(
     random seed. The comparison includes a description of the fault schedule.
     """
     plan = plan_fault_schedule(schedule, seed, duration_us)
-    requests = planned_requests(RandomStreams(seed).stream("wishes"), load, plan.lasting_us)
+    requests = generate_requests(RandomStreams(seed).stream("wishes"), load, plan.lasting_us)
     operations = sum(1 if planned.reads_only else 2 for planned in requests)
     return Comparison(
         schedule=schedule,

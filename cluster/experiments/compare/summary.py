@@ -21,7 +21,7 @@ def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
     parts = [*_describe_losses(result), _describe_availability(result, plan)]
     parts += _describe_anomalies(result)
     if result.moved.replicas_moved:
-        parts.append(f"moved {format_percent(result.moved_fraction)} of all replicas")
+        parts.append(f"moved {format_percent(result.moved_replicas_fraction)} of all replicas")
     if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
     if result.settled_us is None:

@@ -4,7 +4,7 @@ order.
 The protocols are state machines that take messages and timers, and return messages to send and
 timers to set:
 
-- `PartialView` maintains a few active links, and a passive view of replacements (HyParView).
+- `HyParViewMembership` maintains a few active links, and a passive view of replacements (HyParView).
 - `Plumtree` pushes a broadcast along a spanning tree of these links, and requests missing
   broadcasts.
 - `Flooding` sends a broadcast over every link, for comparison.

@@ -18,9 +18,9 @@ from cluster.experiments.overlay.messages import (
     PeerId,
     Prune,
     SendToPeer,
+    SetOverlayTimer,
     TreeEffect,
     TreeMessage,
-    WakeAt,
 )
 
 LAZY: Final = ("lazy", None)
@@ -95,7 +95,7 @@ class Plumtree:
         assert broadcast.dot == self.next_broadcast_id()
         self._now = now
         self._published_count += 1
-        self._accept_broadcast(EagerPush(broadcast, 0), self.name)
+        self._deliver_and_forward(EagerPush(broadcast, 0), self.name)
         return self._take_effects()
 
     def receive(self, message: TreeMessage, sender: PeerId, now: int) -> list[TreeEffect]:
@@ -105,7 +105,7 @@ class Plumtree:
                 self._on_gossip(message, broadcast.dot, sender)
             case IHave(dots):
                 for dot in dots[: self._config.announced_max]:
-                    self._on_announced(dot, sender)
+                    self._on_broadcast_announced(dot, sender)
             case Graft(dot):
                 self._move_to_eager_peers(sender)
                 cached = self._cache.get(dot)
@@ -124,9 +124,9 @@ class Plumtree:
             self._request_missing_broadcast(dot)
         return self._take_effects()
 
-    def _on_gossip(self, message: EagerPush, dot: BroadcastId, sender: PeerId) -> None:
-        if dot in self._seen:
-            self._effects.append(DuplicateBroadcast(dot, sender))
+    def _on_gossip(self, message: EagerPush, broadcast_id: BroadcastId, sender: PeerId) -> None:
+        if broadcast_id in self._seen:
+            self._effects.append(DuplicateBroadcast(broadcast_id, sender))
             # Prune the link even if this copy was requested, because a duplicate implies a
             # redundant link.
             if sender in self.eager:
@@ -134,9 +134,9 @@ class Plumtree:
                 self._send(sender, Prune())
             return
         self._move_to_eager_peers(sender)
-        self._accept_broadcast(message, sender)
+        self._deliver_and_forward(message, sender)
 
-    def _accept_broadcast(self, message: EagerPush, sender: PeerId) -> None:
+    def _deliver_and_forward(self, message: EagerPush, sender: PeerId) -> None:
         """Handle a broadcast that this peer sees for the first time. The peer delivers the
         broadcast locally and forwards it to its neighbours in the tree. The other neighbours later
         receive only its identifier.
@@ -164,7 +164,7 @@ class Plumtree:
         self._effects.append(DeliverBroadcast(message.broadcast, sender, message.hops))
         if self._unannounced and not self._announcing:
             self._announcing = True
-            self._effects.append(WakeAt(LAZY, self._now + config.lazy_period_us))
+            self._effects.append(SetOverlayTimer(LAZY, self._now + config.lazy_period_us))
 
     def _move_to_lazy_peers(self, peer: PeerId) -> None:
         if peer in self.eager:
@@ -183,33 +183,37 @@ class Plumtree:
         for peer, dots in unannounced.items():
             self._send(peer, IHave(tuple(dots)))
 
-    def _on_announced(self, dot: BroadcastId, sender: PeerId) -> None:
-        if dot in self._seen:
+    def _on_broadcast_announced(self, broadcast_id: BroadcastId, sender: PeerId) -> None:
+        if broadcast_id in self._seen:
             return
-        announcers = self._missing.get(dot)
+        announcers = self._missing.get(broadcast_id)
         if announcers is None:
             if len(self._missing) >= self._config.missing_max:
                 return
-            announcers = self._missing[dot] = []
-            self._effects.append(WakeAt((MISSING, dot), self._now + self._config.graft_after_us))
+            announcers = self._missing[broadcast_id] = []
+            self._effects.append(
+                SetOverlayTimer((MISSING, broadcast_id), self._now + self._config.graft_after_us)
+            )
         if sender not in announcers and len(announcers) < self._config.announcers_max:
             announcers.append(sender)
 
-    def _request_missing_broadcast(self, dot: BroadcastId) -> None:
+    def _request_missing_broadcast(self, broadcast_id: BroadcastId) -> None:
         """Request a broadcast that was announced but has not arrived. The request goes to the first
         peer that announced it. If that peer doesn't deliver in time, a timer tries the next one.
         """
-        announcers = self._missing.get(dot)
+        announcers = self._missing.get(broadcast_id)
         if announcers is None:
             return
         if not announcers:
             # A later announcement starts a new timer.
-            del self._missing[dot]
+            del self._missing[broadcast_id]
             return
         peer = announcers.pop(0)
         self._move_to_eager_peers(peer)
-        self._send(peer, Graft(dot))
-        self._effects.append(WakeAt((MISSING, dot), self._now + self._config.graft_again_us))
+        self._send(peer, Graft(broadcast_id))
+        self._effects.append(
+            SetOverlayTimer((MISSING, broadcast_id), self._now + self._config.graft_again_us)
+        )
 
     # --- effects ------------------------------------------------------------------------------
 
@@ -259,7 +263,7 @@ class Flooding:
             effects += [SendToPeer(peer, onward) for peer in neighbours if peer != sender]
         return [*effects, DeliverBroadcast(message.broadcast, sender, message.hops)]
 
-    def _mark_seen(self, dot: BroadcastId) -> None:
-        self._seen[dot] = None
+    def _mark_seen(self, broadcast_id: BroadcastId) -> None:
+        self._seen[broadcast_id] = None
         if len(self._seen) > self._seen_max:
             del self._seen[next(iter(self._seen))]

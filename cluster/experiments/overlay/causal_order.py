@@ -56,19 +56,21 @@ class CausalDeliveryBuffer:
         """Total number of broadcasts that had to wait for a dependency."""
 
     @property
-    def waiting_count(self) -> int:
+    def buffered_count(self) -> int:
         """Number of broadcasts that are currently waiting for a dependency."""
         return len(self._waiting)
 
-    def create_broadcast(self, dot: BroadcastId, body: bytes) -> BroadcastMessage | None:
+    def try_create_broadcast(
+        self, broadcast_id: BroadcastId, body: bytes
+    ) -> BroadcastMessage | None:
         """Create a local broadcast and mark it as delivered. Return None if it has too many
         dependencies.
         """
-        assert dot == BroadcastId(self.name, self._delivered.get(self.name, 0) + 1)
+        assert broadcast_id == BroadcastId(self.name, self._delivered.get(self.name, 0) + 1)
         if len(self._frontier) > self._config.after_max:
             return None
         broadcast = BroadcastMessage(
-            dot, tuple(BroadcastId(*entry) for entry in self._frontier.items()), body
+            broadcast_id, tuple(BroadcastId(*entry) for entry in self._frontier.items()), body
         )
         self._mark_delivered(broadcast)
         return broadcast

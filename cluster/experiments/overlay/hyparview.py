@@ -17,18 +17,18 @@ from cluster.experiments.overlay.messages import (
     RefuseLink,
     RequestLink,
     SendToPeer,
+    SetOverlayTimer,
     Shuffle,
     ShuffleReply,
     ViewEffect,
     ViewMessage,
-    WakeAt,
 )
 
 SHUFFLE: Final = ("shuffle", None)
 PROMOTE: Final = ("promote", None)
 
 
-class PartialView:
+class HyParViewMembership:
     """One peer's HyParView membership state: its active and passive views.
 
     See Leitao, Pereira and Rodrigues, "HyParView: a membership protocol for reliable gossip-based
@@ -99,17 +99,17 @@ class PartialView:
                 else:
                     self._send(sender, RefuseLink(number))
             case AcceptLink(number):
-                self._on_accept(sender, number)
+                self._on_link_accepted(sender, number)
             case RefuseLink(number):
-                self._on_refuse(sender, number)
+                self._on_link_refused(sender, number)
             case DropLink():
                 self._remove_neighbour(sender)
-                self._add_passive(sender)
-                self._promote_if_too_few_links()
+                self._add_passive_peer(sender)
+                self._refill_active_view()
             case Shuffle(origin, hops, names):
                 self._on_shuffle(origin, hops, names, sender)
             case ShuffleReply(names):
-                self._merge_passive(names, self._offered)
+                self._add_passive_peers(names, self._offered)
         return self._take_effects()
 
     def on_link_lost(self, peer: PeerId, now: int) -> list[ViewEffect]:
@@ -135,7 +135,7 @@ class PartialView:
             self._set_timer(PROMOTE, config.promote_period_us)
             self._pending_requests = {p: a for p, a in self._pending_requests.items() if a[1] > now}
             self._rejected_by.clear()
-            self._promote_if_too_few_links()
+            self._refill_active_view()
             if not self.active and not self._pending_requests and self._contacts:
                 self._join(self._rng.choice(self._contacts))
         return self._take_effects()
@@ -174,7 +174,7 @@ class PartialView:
                 )
             return
         if hops == self._config.passive_walk:
-            self._add_passive(newcomer)
+            self._add_passive_peer(newcomer)
         self._send(self._rng.choice(onward), ForwardJoin(newcomer, hops - 1))
 
     # --- links --------------------------------------------------------------------------------
@@ -188,7 +188,7 @@ class PartialView:
                 dropped = self._rng.choice(list(self.active))
                 self._send(dropped, DropLink())
                 self._remove_neighbour(dropped)
-                self._add_passive(dropped)
+                self._add_passive_peer(dropped)
             self.passive.pop(peer, None)
             self._rejected_by.clear()
             self.active[peer] = None
@@ -203,7 +203,7 @@ class PartialView:
             self._pending_requests.pop(peer, None)
             self._effects.append(LinkDown(peer))
 
-    def _on_accept(self, sender: PeerId, request_id: int) -> None:
+    def _on_link_accepted(self, sender: PeerId, request_id: int) -> None:
         request = self._pending_requests.get(sender)
         if request is None or request[0] != request_id:
             if request is None and sender not in self.active:
@@ -214,17 +214,17 @@ class PartialView:
         del self._pending_requests[sender]
         self._add_neighbour(sender)
 
-    def _on_refuse(self, sender: PeerId, request_id: int) -> None:
+    def _on_link_refused(self, sender: PeerId, request_id: int) -> None:
         request = self._pending_requests.get(sender)
         if request is None or request[0] != request_id:
             return
         del self._pending_requests[sender]
         self._rejected_by[sender] = None
         if sender not in self.active:
-            self._add_passive(sender)
+            self._add_passive_peer(sender)
         self._promote_passive_peer()
 
-    def _promote_if_too_few_links(self) -> None:
+    def _refill_active_view(self) -> None:
         if len(self.active) + len(self._pending_requests) < self._config.active_min:
             self._promote_passive_peer()
 
@@ -247,7 +247,7 @@ class PartialView:
 
     # --- passive view -------------------------------------------------------------------------
 
-    def _add_passive(self, peer: PeerId, evict_first: tuple[PeerId, ...] = ()) -> None:
+    def _add_passive_peer(self, peer: PeerId, evict_first: tuple[PeerId, ...] = ()) -> None:
         if peer == self.name or peer in self.active or peer in self.passive:
             return
         if len(self.passive) >= self._config.passive_max:
@@ -255,12 +255,14 @@ class PartialView:
             del self.passive[spare[0] if spare else self._rng.choice(list(self.passive))]
         self.passive[peer] = None
 
-    def _merge_passive(self, names: tuple[PeerId, ...], evict_first: tuple[PeerId, ...]) -> None:
-        for name in names[: self._shuffle_size_max]:
-            self._add_passive(name, evict_first)
+    def _add_passive_peers(
+        self, names: tuple[PeerId, ...], evict_first: tuple[PeerId, ...]
+    ) -> None:
+        for name in names[: self._max_peers_per_shuffle]:
+            self._add_passive_peer(name, evict_first)
 
     @property
-    def _shuffle_size_max(self) -> int:
+    def _max_peers_per_shuffle(self) -> int:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
     def _start_peer_shuffle(self) -> None:
@@ -286,10 +288,10 @@ class PartialView:
             self._send(self._rng.choice(onward), Shuffle(origin, hops - 1, names))
         elif origin != self.name:
             reply_names = tuple(
-                self._sample(list(self.passive), min(len(names), self._shuffle_size_max))
+                self._sample(list(self.passive), min(len(names), self._max_peers_per_shuffle))
             )
             self._send(origin, ShuffleReply(reply_names))
-            self._merge_passive(names, reply_names)
+            self._add_passive_peers(names, reply_names)
 
     def _sample(self, peers: list[PeerId], count: int) -> list[PeerId]:
         return self._rng.sample(peers, min(count, len(peers)))
@@ -300,7 +302,7 @@ class PartialView:
         self._effects.append(SendToPeer(to, message))
 
     def _set_timer(self, timer: tuple[str, None], after_us: int) -> None:
-        self._effects.append(WakeAt(timer, self._now + after_us))
+        self._effects.append(SetOverlayTimer(timer, self._now + after_us))
 
     def _take_effects(self) -> list[ViewEffect]:
         effects, self._effects = self._effects, []

@@ -167,7 +167,7 @@ class SendToPeer(Struct, frozen=True):
     message: OverlayMessage
 
 
-class WakeAt(Struct, frozen=True):
+class SetOverlayTimer(Struct, frozen=True):
     """An instruction for the driver to call `on_timer` at a given time. Timers cannot be cancelled, so
     the handlers ignore timers that are out of date.
     """
@@ -207,6 +207,6 @@ class DuplicateBroadcast(Struct, frozen=True):
     sender: PeerId
 
 
-ViewEffect = SendToPeer | WakeAt | LinkUp | LinkDown
-TreeEffect = SendToPeer | WakeAt | DeliverBroadcast | DuplicateBroadcast
+ViewEffect = SendToPeer | SetOverlayTimer | LinkUp | LinkDown
+TreeEffect = SendToPeer | SetOverlayTimer | DeliverBroadcast | DuplicateBroadcast
 OverlayEffect = ViewEffect | TreeEffect

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.config import HyParViewConfig, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding, Plumtree
-from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
+from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, HyParViewMembership
 from cluster.experiments.overlay.messages import (
     BroadcastId,
     BroadcastMessage,
@@ -37,13 +37,13 @@ class OverlayPeer:
         self, name: PeerId, view_config: HyParViewConfig, tree_config: PlumtreeConfig, rng: Random
     ) -> None:
         self.name = name
-        self.view = PartialView(name, view_config, rng)
+        self.view = HyParViewMembership(name, view_config, rng)
         self.tree = Plumtree(name, tree_config)
         self._flood = Flooding(name, tree_config)
 
     def start(self, contacts: tuple[PeerId, ...], now: int) -> list[OverlayEffect]:
         """Start the peer, and join the overlay through one of the contacts."""
-        return self._apply_view_effects(self.view.start(contacts, now), now)
+        return self._apply_link_changes_to_tree(self.view.start(contacts, now), now)
 
     def next_broadcast_id(self) -> BroadcastId:
         """Return the identifier for this peer's next tree broadcast."""
@@ -62,17 +62,19 @@ class OverlayPeer:
             return list[OverlayEffect](self.tree.receive(message, sender, now))
         if isinstance(message, FloodCopy):
             return list[OverlayEffect](self._flood.receive(message, sender, list(self.view.active)))
-        return self._apply_view_effects(self.view.receive(message, sender, now), now)
+        return self._apply_link_changes_to_tree(self.view.receive(message, sender, now), now)
 
     def on_link_lost(self, peer: PeerId, now: int) -> list[OverlayEffect]:
-        return self._apply_view_effects(self.view.on_link_lost(peer, now), now)
+        return self._apply_link_changes_to_tree(self.view.on_link_lost(peer, now), now)
 
     def on_timer(self, timer: OverlayTimer, now: int) -> list[OverlayEffect]:
         if timer in (SHUFFLE, PROMOTE):
-            return self._apply_view_effects(self.view.on_timer((timer[0], None), now), now)
+            return self._apply_link_changes_to_tree(self.view.on_timer((timer[0], None), now), now)
         return list[OverlayEffect](self.tree.on_timer(timer, now))
 
-    def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
+    def _apply_link_changes_to_tree(
+        self, effects: list[ViewEffect], now: int
+    ) -> list[OverlayEffect]:
         """Update the broadcast tree after this peer's neighbours have changed. Return the given
         effects, together with the effects that the update produced.
         """

@@ -88,7 +88,7 @@ class CausalOrderExperiment:
         return count
 
     def _publish_broadcast(self, author: PeerId, body: bytes) -> BroadcastId:
-        broadcast = self._causal_buffers[author].create_broadcast(
+        broadcast = self._causal_buffers[author].try_create_broadcast(
             self._world.peers[author].next_broadcast_id(), body
         )
         assert broadcast is not None, "a broadcast exceeded the limit on dependencies"
@@ -102,20 +102,20 @@ class CausalOrderExperiment:
             return
         buffer, broadcast = self._causal_buffers[peer], effect.broadcast
         deliverable = buffer.receive(broadcast)
-        self._counts.waiting_most = max(self._counts.waiting_most, buffer.waiting_count)
+        self._counts.waiting_most = max(self._counts.waiting_most, buffer.buffered_count)
         if not self._ordered:
-            self._on_read(peer, broadcast.dot)
+            self._on_broadcast_read(peer, broadcast.dot)
         elif isinstance(deliverable, list):
             for ready in deliverable:
-                self._on_read(peer, ready.dot)
+                self._on_broadcast_read(peer, ready.dot)
 
-    def _on_read(self, peer: PeerId, dot: BroadcastId) -> None:
+    def _on_broadcast_read(self, peer: PeerId, broadcast_id: BroadcastId) -> None:
         read = self._read[peer]
-        read.add(dot)
-        question = self._answers.get(dot)
+        read.add(broadcast_id)
+        question = self._answers.get(broadcast_id)
         if question is not None:
             self._counts.read += 1
             self._counts.too_early += question not in read
-        if peer in self._answerers.get(dot, ()):
-            self._answers[self._publish_broadcast(peer, b"!")] = dot
+        if peer in self._answerers.get(broadcast_id, ()):
+            self._answers[self._publish_broadcast(peer, b"!")] = broadcast_id
             self._counts.answers += 1

@@ -24,7 +24,7 @@ from cluster.experiments.overlay.messages import (
 from cluster.experiments.overlay.questions import CausalOrderExperiment, CausalOrderResult
 from cluster.experiments.overlay.traces import BroadcastRecorder, BroadcastTrace
 from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlaySimulation
-from cluster.experiments.pairs.model import ExperimentRun, Variant
+from cluster.experiments.pairs.model import DesignVariant, ExperimentRun
 
 PEERS: Final = 1_000
 SETTLE_US: Final = 30 * SECOND
@@ -88,7 +88,7 @@ def run_overlay_experiment(run: ExperimentRun, peers: int = PEERS) -> OverlayRun
     rng = world.random.stream("authors")
     source = PeerId("p0000")
 
-    def log_step(variant: Variant, text: str) -> None:
+    def log_step(variant: DesignVariant, text: str) -> None:
         run.log_step(variant, world.now, text)
 
     world.add_peers(peers)
@@ -124,7 +124,11 @@ def run_overlay_experiment(run: ExperimentRun, peers: int = PEERS) -> OverlayRun
     repair_us = 0
     while world.now < killed_at + REPAIR_US:
         world.run(POLL_INTERVAL_US)
-        if not repair_us and not world.count_one_sided_links() and world.count_components() == 1:
+        if (
+            not repair_us
+            and not world.count_one_sided_links()
+            and world.count_connected_components() == 1
+        ):
             repair_us = world.now - killed_at
             log_step("right", "the overlay is connected and has no links to failed peers")
     disaster = recorder.finish(f"{len(victims)} peers fail at the start", layout_from=measured[0])

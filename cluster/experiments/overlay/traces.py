@@ -66,7 +66,7 @@ class BroadcastTrace(Struct, frozen=True):
         """Microseconds until the last copy arrived, including duplicates."""
         return max(self.duration_us, self.duplicates_us[-1] if self.duplicates_us else 0)
 
-    def count_reached_by(self, at_us: int) -> int:
+    def count_peers_reached_by(self, at_us: int) -> int:
         """Return the number of peers that have received the broadcast by time `at_us`."""
         return sum(0 <= at <= at_us for at in self.reached)
 
@@ -77,7 +77,7 @@ class BroadcastTrace(Struct, frozen=True):
     @property
     def delivery_count(self) -> int:
         """Number of peers that received the broadcast, excluding the source."""
-        return self.count_reached_by(self.duration_us) - 1
+        return self.count_peers_reached_by(self.duration_us) - 1
 
     def hops_per_peer(self) -> tuple[int, ...]:
         """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't

@@ -28,7 +28,7 @@ from cluster.experiments.overlay.messages import (
     OverlayTimer,
     PeerId,
     SendToPeer,
-    WakeAt,
+    SetOverlayTimer,
 )
 from cluster.experiments.overlay.peer import OverlayPeer
 from cluster.sim.network import fast_randrange
@@ -192,7 +192,7 @@ class OverlaySimulation:
             for other in peer.view.active
         )
 
-    def count_components(self) -> int:
+    def count_connected_components(self) -> int:
         """Return the number of connected components among the live peers."""
         unvisited = dict.fromkeys(self.peers)
         count = 0
@@ -213,7 +213,7 @@ class OverlaySimulation:
         for effect in effects:
             if isinstance(effect, SendToPeer):
                 self._send(name, effect.to, effect.message)
-            elif isinstance(effect, WakeAt):
+            elif isinstance(effect, SetOverlayTimer):
                 self._schedule_event(effect.at, name, None, effect.timer)
             elif isinstance(effect, DeliverBroadcast | DuplicateBroadcast):
                 for watcher in self.watchers:
@@ -239,9 +239,9 @@ class OverlaySimulation:
             max_us = delays.tail_us
         return min_us + fast_randrange(rng, max_us - min_us + 1)
 
-    def _refuse_connection(self, dead: PeerId, caller: PeerId) -> None:
+    def _refuse_connection(self, dead_peer: PeerId, caller: PeerId) -> None:
         """Schedule a connection failure for a peer that tried to reach a dead peer."""
-        self._schedule_event(self.now + self._random_delay_us(), caller, dead, None)
+        self._schedule_event(self.now + self._random_delay_us(), caller, dead_peer, None)
 
     def _schedule_event(
         self,

@@ -14,16 +14,16 @@ from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overla
 from cluster.experiments.overlay.traces import BroadcastTrace
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
 )
 from cluster.facts import Fact, PulseReported
-from cluster.inputs import ListenCommand, PublishCommand, ScatterCommand
+from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SetListenerCountCommand
 from cluster.sim.simulator import Host
 from cluster.values.members import NodeId
 
@@ -106,12 +106,12 @@ def _cost_metrics(cost: BroadcastCost) -> tuple[Metric, ...]:
 
 
 def _measure_broadcast(
-    run: ExperimentRun, variant: Variant, subscribers_per_node: int
+    run: ExperimentRun, variant: DesignVariant, subscribers_per_node: int
 ) -> BroadcastCost:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
-        cluster.send_or_raise(name, ListenCommand(TOPIC, subscribers_per_node))
+        cluster.send_or_raise(name, SetListenerCountCommand(TOPIC, subscribers_per_node))
     cluster.log_step(
         f"{subscribers_per_node} subscribers per node, {NODES * subscribers_per_node} in total"
     )
@@ -131,7 +131,11 @@ def _measure_broadcast(
     cluster.world.watchers.append(on_fact)
     cluster.world.handover_watchers.append(on_delivery)
     per_subscriber = variant == "wrong"
-    command = ScatterCommand(TOPIC, PAYLOAD) if per_subscriber else PublishCommand(TOPIC, PAYLOAD)
+    command = (
+        PublishPerSubscriberCommand(TOPIC, PAYLOAD)
+        if per_subscriber
+        else PublishCommand(TOPIC, PAYLOAD)
+    )
     cluster.send_or_raise(publisher, command)
     description = "one message per subscriber" if per_subscriber else "one message per node"
     cluster.log_step(f"{publisher} broadcasts with {description}")
@@ -141,7 +145,7 @@ def _measure_broadcast(
     return BroadcastCost(wire, max(sent.values(), default=0), deliveries)
 
 
-PER_SUBSCRIBER: Final = Pair(
+PER_SUBSCRIBER: Final = ExperimentDefinition(
     "per-subscriber",
     6,
     "Don't send one message per subscriber.",
@@ -181,7 +185,7 @@ def compare_mesh_and_overlay(run: ExperimentRun, peer_count: int = PEERS) -> Exp
     tree_duplicates = _duplicates_per_delivery(result.measured)
     survivors = result.after_repair.live_peer_count
     missed = sum(
-        trace.live_peer_count - trace.count_reached_by(trace.duration_us)
+        trace.live_peer_count - trace.count_peers_reached_by(trace.duration_us)
         for trace in result.repaired
     )
     mesh, arrival, cause = result.mesh, result.by_arrival, result.by_cause
@@ -280,7 +284,7 @@ def _overlay_metrics(result: OverlayRun, duplicate_ratio: float) -> tuple[Metric
         Metric("time to repair the overlay", in_seconds(result.repair_us), "s", code="repair-time"),
         Metric(
             "peers reached during the failure",
-            disaster.count_reached_by(disaster.duration_us),
+            disaster.count_peers_reached_by(disaster.duration_us),
             f"of {disaster.live_peer_count} survivors",
             code="reached-during-failure",
         ),
@@ -312,7 +316,7 @@ def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
     return round(duplicates / delivered, 2) if delivered else 0.0
 
 
-FULL_MESH: Final = Pair(
+FULL_MESH: Final = ExperimentDefinition(
     "full-mesh",
     15,
     "Don't keep a full mesh at a thousand nodes.",

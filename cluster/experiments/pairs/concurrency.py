@@ -14,9 +14,9 @@ from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
-Ready = Callable[[], bool]
+ReadyPredicate = Callable[[], bool]
 """Function that returns whether a task can take its next step."""
-Task = Generator[Ready, None, None]
+Task = Generator[ReadyPredicate, None, None]
 STEPS_MAX: Final = 20_000
 """Maximum number of steps in one run. Exceeding it indicates a bug in the tasks."""
 
@@ -25,7 +25,7 @@ class StepLimitError(Exception):
     """The tasks did not finish within `STEPS_MAX` steps."""
 
 
-def yield_now() -> bool:
+def always_ready() -> bool:
     """Return True. A task yields this function to let other tasks run without waiting for anything."""
     return True
 
@@ -40,11 +40,11 @@ class StepScheduler:
     def __init__(self, rng: Random) -> None:
         self.taken = 0
         self._rng = rng
-        self._tasks: list[tuple[Task, Ready]] = []
+        self._tasks: list[tuple[Task, ReadyPredicate]] = []
 
     def spawn(self, task: Task) -> None:
         """Add a task that is immediately ready to run."""
-        self._tasks.append((task, yield_now))
+        self._tasks.append((task, always_ready))
 
     def run(self, after_step: Callable[[], None]) -> None:
         """Run tasks until none is ready, and call `after_step` after each step.
@@ -74,7 +74,7 @@ class Answer(Struct, frozen=True):
     points: int
 
 
-class ScoreReading(Struct, frozen=True):
+class ScoreSnapshot(Struct, frozen=True):
     """The result of reading a room: each team's score, and the total."""
 
     scores: tuple[int, ...]
@@ -88,7 +88,7 @@ class ScoreReading(Struct, frozen=True):
         return sum(self.scores) != self.total
 
 
-class RoomVariant(ABC):
+class QuizRoomBase(ABC):
     """Base class for a quiz scoreboard that concurrent tasks update and read. It stores a score per
     team and their total.
 
@@ -101,7 +101,7 @@ class RoomVariant(ABC):
     def __init__(self) -> None:
         self.retries = 0
         """Number of transactions that had to be retried."""
-        self.reads: list[ScoreReading] = []
+        self.reads: list[ScoreSnapshot] = []
 
     def background_tasks(self) -> tuple[Task, ...]:
         """Return the background tasks that this implementation needs, such as an actor's message
@@ -119,7 +119,7 @@ class RoomVariant(ABC):
 
     @property
     @abstractmethod
-    def board(self) -> ScoreReading:
+    def board(self) -> ScoreSnapshot:
         """The current scores, read directly without synchronization. They are used only for
         measurements.
         """
@@ -135,7 +135,7 @@ class RoomVariant(ABC):
         return 0
 
 
-class PlainScoresRoom(RoomVariant):
+class PlainScoresRoom(QuizRoomBase):
     """Base class for rooms that store their scores as plain integers."""
 
     def __init__(self) -> None:
@@ -143,9 +143,9 @@ class PlainScoresRoom(RoomVariant):
         self.scores, self.total = [0] * TEAMS, 0
 
     @property
-    def board(self) -> ScoreReading:
+    def board(self) -> ScoreSnapshot:
         """The actual current scores."""
-        return ScoreReading(tuple(self.scores), self.total)
+        return ScoreSnapshot(tuple(self.scores), self.total)
 
 
 class UnguardedRoom(PlainScoresRoom):
@@ -156,20 +156,20 @@ class UnguardedRoom(PlainScoresRoom):
     def submit_answer(self, answer: Answer) -> Task:
         """Update the team's score and then the total, each with a non-atomic read and write."""
         score = self.scores[answer.team]
-        yield yield_now
+        yield always_ready
         self.scores[answer.team] = score + answer.points
         total = self.total
-        yield yield_now
+        yield always_ready
         self.total = total + answer.points
 
     def read_scores(self) -> Task:
         """Read the teams' scores, and then read the total in a separate step."""
         scores = tuple(self.scores)
-        yield yield_now
-        self.reads.append(ScoreReading(scores, self.total))
+        yield always_ready
+        self.reads.append(ScoreSnapshot(scores, self.total))
 
 
-Asked = list[ScoreReading]
+Asked = list[ScoreSnapshot]
 """A request to read the scores, represented by the list to which the reply is appended."""
 
 
@@ -197,7 +197,7 @@ class ActorRoom(PlainScoresRoom):
             match self.mail.popleft():
                 case Answer(team, points):
                     self.scores[team] += points
-                    yield yield_now
+                    yield always_ready
                     self.total += points
                 case asked:
                     asked.append(self.board)
@@ -209,7 +209,7 @@ class ActorRoom(PlainScoresRoom):
     def submit_answer(self, answer: Answer) -> Task:
         """Put an answer in the mailbox without waiting for it to be processed."""
         self.mail.append(answer)
-        yield yield_now
+        yield always_ready
 
     def read_scores(self) -> Task:
         """Send a request for the scores, and wait for the reply."""
@@ -255,7 +255,7 @@ class Channel(Generic[T]):
         yield lambda: self.passed >= turn
         self.givers -= 1
 
-    def recv(self) -> Generator[Ready, None, T]:
+    def recv(self) -> Generator[ReadyPredicate, None, T]:
         """Block until a sender is waiting, and return the first sender's value."""
         yield self.offered
         self.passed += 1
@@ -277,7 +277,7 @@ class ChannelRoom(PlainScoresRoom):
     def __init__(self) -> None:
         super().__init__()
         self.given: Channel[Answer] = Channel()
-        self.asked: Channel[Channel[ScoreReading]] = Channel()
+        self.asked: Channel[Channel[ScoreSnapshot]] = Channel()
 
     def background_tasks(self) -> tuple[Task, ...]:
         """Return the task that receives from the room's channels."""
@@ -290,7 +290,7 @@ class ChannelRoom(PlainScoresRoom):
             if self.given.offered():
                 one = yield from self.given.recv()
                 self.scores[one.team] += one.points
-                yield yield_now
+                yield always_ready
                 self.total += one.points
             else:
                 back = yield from self.asked.recv()
@@ -306,7 +306,7 @@ class ChannelRoom(PlainScoresRoom):
 
     def read_scores(self) -> Task:
         """Send a request for the scores, and wait for the reply."""
-        reply_channel: Channel[ScoreReading] = Channel()
+        reply_channel: Channel[ScoreSnapshot] = Channel()
         yield from self.asked.send(reply_channel)
         self.reads.append((yield from reply_channel.recv()))
 
@@ -368,7 +368,7 @@ class Transaction:
         return True
 
 
-class TransactionRoom(RoomVariant):
+class TransactionRoom(QuizRoomBase):
     """A room in which each player updates the scores in a transaction, and retries after a
     conflict.
     """
@@ -394,7 +394,7 @@ class TransactionRoom(RoomVariant):
 
         def add(t: Transaction) -> Task:
             t.add(self.scores[team], points)
-            yield yield_now
+            yield always_ready
             t.add(self.total, points)
 
         yield from self.atomically(add)
@@ -405,17 +405,17 @@ class TransactionRoom(RoomVariant):
 
     def read_scores(self) -> Task:
         """Read all scores in one transaction, and append the result to `reads`."""
-        readings: list[ScoreReading] = []
+        readings: list[ScoreSnapshot] = []
 
         def read_in_transaction(t: Transaction) -> Task:
             scores = tuple(map(t.get, self.scores))
-            yield yield_now
-            readings.append(ScoreReading(scores, t.get(self.total)))
+            yield always_ready
+            readings.append(ScoreSnapshot(scores, t.get(self.total)))
 
         yield from self.atomically(read_in_transaction)
         self.reads.append(readings[-1])
 
     @property
-    def board(self) -> ScoreReading:
+    def board(self) -> ScoreSnapshot:
         """The current committed scores."""
-        return ScoreReading(tuple(ref.value for ref in self.scores), self.total.value)
+        return ScoreSnapshot(tuple(ref.value for ref in self.scores), self.total.value)

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config, ObserveConfig
-from cluster.experiments.pairs.model import ExperimentRun, Variant
+from cluster.experiments.pairs.model import DesignVariant, ExperimentRun
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
@@ -51,7 +51,7 @@ class ExperimentCluster(SimulatedCluster):
     def __init__(
         self,
         pair_run: ExperimentRun,
-        variant: Variant,
+        variant: DesignVariant,
         size: int,
         config: Config = QUIET,
         watcher: FactWatcher | None = None,
@@ -62,7 +62,7 @@ class ExperimentCluster(SimulatedCluster):
         super().__init__(World(pair_run.seed, config))
         if watcher is not None:
             self.world.watchers.append(watcher)
-        self.way: Variant = variant
+        self.way: DesignVariant = variant
         self._pair_run = pair_run
         self._began = self.world.now
         self.start_initial_nodes(size)
@@ -224,7 +224,7 @@ class QuizClient:
             raise NotReachedError(f"{room} did not respond through {node}: {response}")
         return sum(json.loads(response.reply)["scores"].values()), response
 
-    def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
+    def running_instances(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
         """Return the node and the process of every running instance of a room."""
         return [
             (node.name, node.rooms.running_processes[room])
@@ -236,7 +236,7 @@ class QuizClient:
         """Return whether a room has exactly one running instance, and all nodes agree on where that
         instance runs.
         """
-        instances = self.processes(room)
+        instances = self.running_instances(room)
         if len(instances) != 1 or instances[0][1].status != "serving":
             return False
         return all(

@@ -17,9 +17,9 @@ from msgspec import Struct
 from cluster.config import SECOND
 from cluster.experiments import PAIR_MODULES
 
-Variant = Literal["wrong", "right"]
+DesignVariant = Literal["wrong", "right"]
 Relation = Literal[">", ">=", "<=", "<", "=="]
-Progress = Callable[[str], None]
+ProgressLogger = Callable[[str], None]
 """Callback that receives a line of progress text."""
 
 _COMPARATORS: Final[dict[Relation, Callable[[float, float], bool]]] = {
@@ -44,7 +44,7 @@ BOUNDS: Final[dict[Relation, str]] = {
 class ExperimentStep(Struct, frozen=True):
     """One step of an experiment. Its time is in microseconds since the start of the simulation."""
 
-    way: Variant
+    way: DesignVariant
     at_us: int
     text: str
 
@@ -112,12 +112,15 @@ class ExperimentRecord(Struct, frozen=True):
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
-_PREFIXES: Final[dict[Variant, str]] = {"wrong": "wrong way: ", "right": "right way: "}  # verbatim
+_PREFIXES: Final[dict[DesignVariant, str]] = {
+    "wrong": "wrong way: ",
+    "right": "right way: ",
+}  # verbatim
 """Prefix of a progress line for each variant. Progress crosses process boundaries as plain strings.
 """
 
 
-def parse_progress_line(line: str) -> tuple[Variant | None, str]:
+def parse_progress_line(line: str) -> tuple[DesignVariant | None, str]:
     """Parse a progress message into a design and the remaining text. The design is "wrong" or
     "right", depending on the message's prefix, or None if there is no such prefix.
     """
@@ -130,19 +133,19 @@ def parse_progress_line(line: str) -> tuple[Variant | None, str]:
 class ExperimentRun:
     """The state of one run of an experiment: the random seed, and the steps recorded so far."""
 
-    def __init__(self, seed: int, progress: Progress | None = None) -> None:
+    def __init__(self, seed: int, progress: ProgressLogger | None = None) -> None:
         self.seed = seed
         self.steps: list[ExperimentStep] = []
         self._progress = progress
 
-    def log_step(self, variant: Variant, at_us: int, text: str) -> None:
+    def log_step(self, variant: DesignVariant, at_us: int, text: str) -> None:
         """Add a step to the experiment's log, and also show it as a progress message. `at_us` is
         the simulated time of the step, in microseconds.
         """
         self.steps.append(ExperimentStep(variant, at_us, text))
         self.report_progress(variant, text)
 
-    def report_progress(self, variant: Variant, text: str) -> None:
+    def report_progress(self, variant: DesignVariant, text: str) -> None:
         """Report progress without adding a step to the record."""
         if self._progress is not None:
             self._progress(f"{_PREFIXES[variant]}{text}")
@@ -157,7 +160,7 @@ class ExperimentResult(Struct, frozen=True):
     quoted: tuple[ReferenceValue, ...] = ()
 
 
-class Pair(Struct, frozen=True):
+class ExperimentDefinition(Struct, frozen=True):
     """The definition of an experiment that compares a flawed design with a correct one."""
 
     name: str
@@ -169,7 +172,7 @@ class Pair(Struct, frozen=True):
     experiment: Callable[[ExperimentRun], ExperimentResult]
     """Function that runs both variants in separate simulations and checks the claims."""
 
-    def run(self, seed: int, progress: Progress | None = None) -> ExperimentRecord:
+    def run(self, seed: int, progress: ProgressLogger | None = None) -> ExperimentRecord:
         """Run the experiment with the given seed, and return its record.
 
         Raises `cluster.sim.cluster.NotReachedError` if a cluster doesn't reach a state that the
@@ -191,14 +194,14 @@ class Pair(Struct, frozen=True):
         )
 
 
-class _ExperimentRegistry(Mapping[str, Pair]):
+class _ExperimentRegistry(Mapping[str, ExperimentDefinition]):
     """A mapping of experiments by name. Each experiment's module is imported on first access, to
     avoid an import cycle.
     """
 
-    def __getitem__(self, name: str) -> Pair:
+    def __getitem__(self, name: str) -> ExperimentDefinition:
         module = import_module(f"cluster.experiments.pairs.{PAIR_MODULES[name]}")
-        pair: Pair = getattr(module, name.replace("-", "_").upper())
+        pair: ExperimentDefinition = getattr(module, name.replace("-", "_").upper())
         return pair
 
     def __iter__(self) -> Iterator[str]:
@@ -208,11 +211,13 @@ class _ExperimentRegistry(Mapping[str, Pair]):
         return len(PAIR_MODULES)
 
 
-PAIRS: Final[Mapping[str, Pair]] = _ExperimentRegistry()
+PAIRS: Final[Mapping[str, ExperimentDefinition]] = _ExperimentRegistry()
 """All do/don't pairs, by name."""
 
 
-def run_experiment(name: str, seed: int, progress: Progress | None = None) -> ExperimentRecord:
+def run_experiment(
+    name: str, seed: int, progress: ProgressLogger | None = None
+) -> ExperimentRecord:
     """Run the named experiment and return its result. Raises KeyError if the name is unknown."""
     return PAIRS[name].run(seed, progress)
 

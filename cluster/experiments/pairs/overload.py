@@ -12,17 +12,17 @@ from cluster.config import MS, SECOND, ArchitectureConfig, ObserveConfig
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
     percent,
 )
 from cluster.facts import Fact, FlowMeasured, PulseReported
-from cluster.inputs import FlowCommand
+from cluster.inputs import StartPipelineCommand
 from cluster.messages import PutRequest, Refusal
 from cluster.sim.cluster import TimedResponse
 from cluster.values.members import NodeId
@@ -171,7 +171,7 @@ def _queue_metrics(result: OverloadResult) -> tuple[Metric, ...]:
 
 
 def _start_cluster(
-    run: ExperimentRun, variant: Variant, architecture: ArchitectureConfig
+    run: ExperimentRun, variant: DesignVariant, architecture: ArchitectureConfig
 ) -> ExperimentCluster:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     config = replace(QUIET, architecture=architecture, observe=observe)
@@ -182,7 +182,7 @@ def _start_cluster(
 
 
 def _start_and_measure_throughput(
-    run: ExperimentRun, variant: Variant, queue_max: int
+    run: ExperimentRun, variant: DesignVariant, queue_max: int
 ) -> tuple[ExperimentCluster, float]:
     """Start a cluster with the `primary` architecture, and measure its throughput. Return the
     cluster and the number of requests that it serves per second.
@@ -250,7 +250,7 @@ def _measure_overload(
     return result
 
 
-ONE_QUEUE: Final = Pair(
+ONE_QUEUE: Final = ExperimentDefinition(
     "one-queue",
     5,
     "Don't funnel everything through one process.",
@@ -343,7 +343,7 @@ class PipelineMetrics(Struct):
         return round(least_squares_slope(self.queue) * SECOND, 1)
 
     @property
-    def latency_slope(self) -> float:
+    def latency_growth_rate(self) -> float:
         """The rate at which the pipeline's latency grows during the overload. A value of 0.5 means
         that the latency rises by half a second every second.
         """
@@ -366,7 +366,7 @@ class PipelineMetrics(Struct):
         return source.entered + source.refused + source.waiting
 
     @property
-    def missing_count(self) -> int:
+    def lost_item_count(self) -> int:
         """Number of items that were neither finished nor rejected. It is meaningful once the
         pipeline is idle.
         """
@@ -384,7 +384,7 @@ def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[Queu
             way,
             OVERLOAD * SERVED_PER_S,
             SERVED_PER_S,
-            tuple(_overload_pipeline(run, way, duration_us).pulses),
+            tuple(_measure_overloaded_pipeline(run, way, duration_us).pulses),
         )
         for way in ways
     )
@@ -392,9 +392,9 @@ def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[Queu
 
 def run_pipeline_experiment(run: ExperimentRun, duration_us: int = LASTING_US) -> ExperimentResult:
     """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
-    unbounded = _overload_pipeline(run, "unbounded", duration_us)
-    shed = _overload_pipeline(run, "shed", duration_us)
-    demand = _overload_pipeline(run, "demand", duration_us)
+    unbounded = _measure_overloaded_pipeline(run, "unbounded", duration_us)
+    shed = _measure_overloaded_pipeline(run, "shed", duration_us)
+    demand = _measure_overloaded_pipeline(run, "demand", duration_us)
     excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
     pipelines = (unbounded, shed, demand)
     return ExperimentResult(
@@ -431,7 +431,7 @@ def run_pipeline_experiment(run: ExperimentRun, duration_us: int = LASTING_US) -
             ),
             check_bound(
                 "unbounded: latency keeps rising during the overload",
-                (unbounded.latency_slope, ">=", 0.5, "s per s"),
+                (unbounded.latency_growth_rate, ">=", 0.5, "s per s"),
                 of=(len(unbounded.ages), "samples"),
             ),
             check_bound(
@@ -466,7 +466,7 @@ def run_pipeline_experiment(run: ExperimentRun, duration_us: int = LASTING_US) -
             ),
             check_bound(
                 "all three pipelines eventually process every accepted item",
-                (sum(pipeline.missing_count for pipeline in pipelines), "==", 0, "missing"),
+                (sum(pipeline.lost_item_count for pipeline in pipelines), "==", 0, "missing"),
                 of=(sum(pipeline.produced_count for pipeline in pipelines), "items"),
             ),
         ),
@@ -511,7 +511,9 @@ def _pipeline_spec(strategy: FlowWay, duration_us: int) -> FlowSpec:
     )
 
 
-def _overload_pipeline(run: ExperimentRun, strategy: FlowWay, duration_us: int) -> PipelineMetrics:
+def _measure_overloaded_pipeline(
+    run: ExperimentRun, strategy: FlowWay, duration_us: int
+) -> PipelineMetrics:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     side = "wrong" if strategy == "unbounded" else "right"
     cluster = ExperimentCluster(run, side, 3, replace(QUIET, observe=observe))
@@ -535,7 +537,7 @@ def _overload_pipeline(run: ExperimentRun, strategy: FlowWay, duration_us: int) 
             measures.record_sample(world.now - began)
 
     world.watchers.append(on_fact)
-    cluster.send_or_raise("n2", FlowCommand(_pipeline_spec(strategy, duration_us)))
+    cluster.send_or_raise("n2", StartPipelineCommand(_pipeline_spec(strategy, duration_us)))
     cluster.log_step(
         f"{strategy}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
     )
@@ -558,7 +560,7 @@ def _overload_pipeline(run: ExperimentRun, strategy: FlowWay, duration_us: int) 
     return measures
 
 
-THREE_QUEUES: Final = Pair(
+THREE_QUEUES: Final = ExperimentDefinition(
     "three-queues",
     5,
     "Don't push work into an unbounded queue.",

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND, ArchitectureConfig
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
     check_bound,
     percent,
 )
@@ -70,10 +70,12 @@ def compare_modulo_and_ring(run: ExperimentRun, key_count: int = KEYS) -> Experi
     config = replace(QUIET, ring=replace(DEMO.ring, partitions=PARTITIONS))
     founders = tuple(f"n{number}" for number in range(1, HOLDERS + 2))
     primary = replace(config, architecture=ArchitectureConfig("primary", founders))
-    modulo = _measure_join(
+    modulo = _measure_moves_on_join(
         ExperimentCluster(run, "wrong", HOLDERS + 1, primary), run.seed, key_count
     )
-    ring = _measure_join(ExperimentCluster(run, "right", HOLDERS, config), run.seed, key_count)
+    ring = _measure_moves_on_join(
+        ExperimentCluster(run, "right", HOLDERS, config), run.seed, key_count
+    )
     return ExperimentResult(
         wrong=_movement_metrics(modulo),
         right=(
@@ -128,7 +130,7 @@ def _movement_metrics(result: MovedReplicas) -> tuple[Metric, ...]:
     )
 
 
-def _measure_join(cluster: ExperimentCluster, seed: int, key_count: int) -> MovedReplicas:
+def _measure_moves_on_join(cluster: ExperimentCluster, seed: int, key_count: int) -> MovedReplicas:
     rng = Random(f"{seed}/keys")
     names = [b"k%016x" % rng.getrandbits(64) for _ in range(key_count)]
     size = len(cluster.expected)
@@ -162,7 +164,7 @@ def _key_locations(cluster: ExperimentCluster) -> dict[bytes, set[NodeId]]:
     """Return the set of nodes whose disks store each key."""
     locations: dict[bytes, set[NodeId]] = {}
     for host in cluster.world.hosts.values():
-        for _, key in host.disk.record_keys():
+        for _, key in host.disk.partition_key_pairs():
             locations.setdefault(key, set()).add(host.name)
     return locations
 
@@ -190,7 +192,7 @@ def _count_moves_between_old_nodes() -> int:
     return sum(len(set(after) - set(before) - {names[-1]}) for before, after in pairs)
 
 
-MODULO: Final = Pair(
+MODULO: Final = ExperimentDefinition(
     "modulo",
     7,
     "Don't place keys by hash modulo N.",
@@ -230,11 +232,13 @@ def compare_key_balance(run: ExperimentRun, key_count: int = KEYS) -> Experiment
     cluster.log_step(f"the partition table distributes the same {key_count:,} keys")
     rng = Random(f"{run.seed}/keys and tokens")  # verbatim
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(key_count))
-    one_token = [_token_imbalance(hashes, 1, rng) for _ in range(DRAWS)]
-    many_tokens = [_token_imbalance(hashes, MANY, rng) for _ in range(DRAWS)]
+    one_token = [_token_max_to_mean_load(hashes, 1, rng) for _ in range(DRAWS)]
+    many_tokens = [_token_max_to_mean_load(hashes, MANY, rng) for _ in range(DRAWS)]
     copies, single = DEMO.ring.replicas, cluster.node("n1").placement.ring
     several = build_ring(single.members, single.partitions, copies, DEMO.ring.load_slack)
-    ring_load, replicated_load = (round(_ring_imbalance(hashes, r), 2) for r in (single, several))
+    ring_load, replicated_load = (
+        round(_ring_max_to_mean_load(hashes, r), 2) for r in (single, several)
+    )
     label = "load of the busiest node relative to the mean"
     return ExperimentResult(
         wrong=(
@@ -280,30 +284,30 @@ def compare_key_balance(run: ExperimentRun, key_count: int = KEYS) -> Experiment
     )
 
 
-def _token_imbalance(hashes: list[int], tokens_each: int, rng: Random) -> float:
+def _token_max_to_mean_load(key_hashes: list[int], tokens_per_node: int, rng: Random) -> float:
     """Measure how unevenly keys are spread when each node has random positions (tokens) on a hash
-    ring. Return the busiest node's key count divided by the mean. `hashes` must be sorted.
+    ring. Return the busiest node's key count divided by the mean. `key_hashes` must be sorted.
     """
     circle = sorted(
-        (rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens_each)
+        (rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens_per_node)
     )
     key_counts = [0] * NODES
     before = 0
     for token, node in circle:
-        upto = bisect_right(hashes, token)
+        upto = bisect_right(key_hashes, token)
         key_counts[node] += upto - before
         before = upto
     # Keys past the last token wrap around to the first.
-    key_counts[circle[0][1]] += len(hashes) - before
+    key_counts[circle[0][1]] += len(key_hashes) - before
     return _max_over_mean(key_counts)
 
 
-def _ring_imbalance(hashes: list[int], ring: Ring) -> float:
+def _ring_max_to_mean_load(key_hashes: list[int], ring: Ring) -> float:
     """Measure how unevenly a hash ring spreads keys. Return the busiest node's key count divided by
     the mean. Every replica of a key is counted.
     """
     key_counts = dict.fromkeys(ring.members, 0)
-    for key_hash in hashes:
+    for key_hash in key_hashes:
         # This matches the calculation in `partition_of`.
         for owner in ring.owners[key_hash * ring.partitions >> 32]:
             key_counts[owner] += 1
@@ -314,7 +318,7 @@ def _max_over_mean(key_counts: list[int]) -> float:
     return max(key_counts) * len(key_counts) / sum(key_counts)
 
 
-ONE_TOKEN: Final = Pair(
+ONE_TOKEN: Final = ExperimentDefinition(
     "one-token",
     8,
     "Don't give each node a single token on the ring.",

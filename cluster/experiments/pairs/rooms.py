@@ -14,11 +14,11 @@ from msgspec import Struct, field
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.harness import NODES, POINTS, ExperimentCluster, QuizClient
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
 )
@@ -162,14 +162,16 @@ def _merge_metrics(result: MergeResult) -> tuple[Metric, ...]:
     )
 
 
-def _measure_merge_after_split(run: ExperimentRun, variant: Variant, behaviour: str) -> MergeResult:
+def _measure_merge_after_split(
+    run: ExperimentRun, variant: DesignVariant, room_type: str
+) -> MergeResult:
     cluster = ExperimentCluster(run, variant, NODES)
     quiz, network = QuizClient(cluster), cluster.world.network
-    quiz.open_room(ROOM, "checkpoint", behaviour)
-    cluster.log_step(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
+    quiz.open_room(ROOM, "checkpoint", room_type)
+    cluster.log_step(f"{ROOM} starts on {quiz.running_instances(ROOM)[0][0]}")
 
     def serves(side: tuple[str, ...]) -> bool:
-        instances = quiz.processes(ROOM)
+        instances = quiz.running_instances(ROOM)
         return any(node in side and process.status == "serving" for node, process in instances)
 
     rng = Random(f"{run.seed}/random twin")  # verbatim
@@ -180,7 +182,7 @@ def _measure_merge_after_split(run: ExperimentRun, variant: Variant, behaviour: 
     cluster.wait(
         lambda: serves(minority) and serves(majority), SPLIT_WITHIN_US, "both sides run the room"
     )
-    instances_during = len(quiz.processes(ROOM))
+    instances_during = len(quiz.running_instances(ROOM))
     quiz.submit_answers(
         [(rng.choice(side), ROOM) for side in (minority, majority) for _ in range(PLAYERS)]
     )
@@ -198,7 +200,7 @@ def _measure_merge_after_split(run: ExperimentRun, variant: Variant, behaviour: 
     )
     cluster.wait_until_stable()
     cluster.run(SECOND)
-    copies = len(quiz.processes(ROOM))
+    copies = len(quiz.running_instances(ROOM))
     readings = [quiz.query_total_points(name, ROOM) for name in cluster.expected]
     final_points = min(points for points, _ in readings)
     cluster.log_step(
@@ -226,7 +228,7 @@ def _choose_minority_nodes(cluster: ExperimentCluster, rng: Random) -> tuple[str
             return minority
 
 
-RANDOM_TWIN: Final = Pair(
+RANDOM_TWIN: Final = ExperimentDefinition(
     "random-twin",
     13,
     "Don't resolve a name conflict by killing one process.",
@@ -329,7 +331,7 @@ def _restart_metrics(result: RollingRestartResult) -> tuple[Metric, ...]:
 class _RollingRestartRun:
     """One run of the rolling restart experiment, which either kills or drains the nodes."""
 
-    def __init__(self, run: ExperimentRun, variant: Variant) -> None:
+    def __init__(self, run: ExperimentRun, variant: DesignVariant) -> None:
         self.result = RollingRestartResult()
         self._stopping = ""
         self._cluster = cluster = ExperimentCluster(run, variant, NODES)
@@ -338,13 +340,13 @@ class _RollingRestartRun:
         self._rooms = {f"{keep}-{n}": keep for n in range(1, ROOMS_PER_MODE + 1) for keep in KEEPS}
         for room, keep in self._rooms.items():
             self._quiz.open_room(room, keep)
-        self._submit_answers()
+        self._submit_quiz_answers()
         cluster.log_step(
             f"{2 * ROOMS_PER_MODE} rooms are running, half of them without checkpoints"
         )
         for name in list(cluster.expected):
             self._restart_node(name)
-            self._submit_answers()
+            self._submit_quiz_answers()
         self._record_losses()
 
     def _on_fact(self, fact: Fact) -> None:
@@ -352,7 +354,7 @@ class _RollingRestartRun:
             self.result.migrated += 1
             self.result.slowest_us = max(self.result.slowest_us, fact.payload.lost_us)
 
-    def _submit_answers(self) -> None:
+    def _submit_quiz_answers(self) -> None:
         """Submit an answer from a new player to every room, spreading the requests over the nodes."""
         self._quiz.submit_answers(list(zip(cycle(self._cluster.expected), self._rooms)))
 
@@ -394,7 +396,7 @@ class _RollingRestartRun:
         self._cluster.log_step(f"{answers} quiz answers were acknowledged in total")
 
 
-KILL_DEPLOY: Final = Pair(
+KILL_DEPLOY: Final = ExperimentDefinition(
     "kill-deploy",
     14,
     "Don't kill nodes during a deployment.",

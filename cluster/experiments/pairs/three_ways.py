@@ -24,19 +24,19 @@ from cluster.experiments.pairs.concurrency import (
     ActorRoom,
     Answer,
     ChannelRoom,
-    RoomVariant,
-    ScoreReading,
+    QuizRoomBase,
+    ScoreSnapshot,
     StepScheduler,
     Task,
     TransactionRoom,
     UnguardedRoom,
-    yield_now,
+    always_ready,
 )
 from cluster.experiments.pairs.model import (
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
     check_bound,
 )
 
@@ -59,13 +59,13 @@ def random_answers_per_player(seed: int) -> tuple[tuple[Answer, ...], ...]:
 
 STEP_US: Final = MS
 """Nominal duration of one step in the experiment's record, in microseconds."""
-WAYS: Final[tuple[Callable[[], RoomVariant], ...]] = (ActorRoom, ChannelRoom, TransactionRoom)
+WAYS: Final[tuple[Callable[[], QuizRoomBase], ...]] = (ActorRoom, ChannelRoom, TransactionRoom)
 
 
 class RoomSample(Struct, frozen=True):
     """The state of a room after one scheduler step."""
 
-    board: ScoreReading
+    board: ScoreSnapshot
     buffered: int
     blocked: int
     retries: int
@@ -107,7 +107,7 @@ class RoomHistory(Struct, frozen=True):
         return max(moment.blocked for moment in self.moments)
 
 
-def run_room_workload(room_factory: Callable[[], RoomVariant], seed: int) -> RoomHistory:
+def run_room_workload(room_factory: Callable[[], QuizRoomBase], seed: int) -> RoomHistory:
     """Run the workload against one room implementation, and return its history."""
     room, answers = room_factory(), random_answers_per_player(seed)
     scheduler = StepScheduler(Random(f"{seed}/steps"))
@@ -135,7 +135,7 @@ def run_room_workload(room_factory: Callable[[], RoomVariant], seed: int) -> Roo
 def _run_in_sequence(tasks: Iterable[Task]) -> Task:
     """Run tasks in sequence, and let other tasks run before each one."""
     for task in tasks:
-        yield yield_now
+        yield always_ready
         yield from task
 
 
@@ -225,7 +225,7 @@ def run_concurrency_experiment(run: ExperimentRun) -> ExperimentResult:
     )
 
 
-THREE_WAYS: Final = Pair(
+THREE_WAYS: Final = ExperimentDefinition(
     "three-ways",
     16,
     "Don't update shared state without synchronization.",

@@ -31,11 +31,11 @@ from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
     percent,
@@ -167,7 +167,7 @@ class _SplitBrainRun:
     partitions it while clients write, and measures the result.
     """
 
-    def __init__(self, run: ExperimentRun, variant: Variant, kind: ArchitectureName) -> None:
+    def __init__(self, run: ExperimentRun, variant: DesignVariant, kind: ArchitectureName) -> None:
         founders = tuple(f"n{number}" for number in range(1, NODES + 1))
         architecture = ArchitectureConfig(kind=kind, founders=founders)
         config = replace(QUIET, architecture=architecture)
@@ -195,7 +195,7 @@ class _SplitBrainRun:
         """Partition the cluster and heal it while clients write. Record the times of both events."""
         cluster, world = self._cluster, self._cluster.world
         for side in range(len(self._sides)):
-            self._keep_writing(side)
+            self._write_and_schedule_next(side)
         cluster.run(BEFORE_US)
         minority, majority = self._sides
         world.network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
@@ -216,14 +216,14 @@ class _SplitBrainRun:
         cluster.wait_until_stable()
         cluster.log_step("the partition has healed, and all nodes follow one master")
 
-    def _keep_writing(self, side_index: int) -> None:
+    def _write_and_schedule_next(self, side_index: int) -> None:
         """Write a new key from a client on one side of the network partition. Also schedule that
         client's next write.
         """
         world = self._cluster.world
         if not self._writing:
             return
-        world.after(EVERY_US, lambda: self._keep_writing(side_index))
+        world.after(EVERY_US, lambda: self._write_and_schedule_next(side_index))
         number = len(self._operations) + 1
         node = self._rng.choice(self._sides[side_index])
         key, value = f"answer {number}", f"of {node}"  # verbatim
@@ -269,7 +269,7 @@ class _SplitBrainRun:
         return result
 
 
-TWO_MASTERS: Final = Pair(
+TWO_MASTERS: Final = ExperimentDefinition(
     "two-masters",
     4,
     "Don't fail over on a timeout alone.",

@@ -26,7 +26,7 @@ from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.cleanup import mark_process_for_cleanup
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
-from cluster.lab.links import LabLinks
+from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
 from cluster.runtime.process import StartedNode, kill_child
 from cluster.values.faults import FaultCommand
@@ -83,7 +83,7 @@ class BeamLab(Lab):
         self.beam = options
         self.nodes = LabNodes(self.root, options.node_name)
         self.network = BeamNetwork(self.nodes, facts, self._undo_stack)
-        self.links: LabLinks = self.network
+        self.links: LabNetworkFaults = self.network
         self.cookie_file = self.root / ".erlang.cookie"
         self.ports: dict[NodeId, int] = {}
         """The value of `PORT` for each node."""
@@ -144,7 +144,7 @@ class BeamLab(Lab):
             if self._cleanup is None:
                 await self.compile()
             nodes = [self.nodes.create_node() for _ in range(self.beam.nodes)]
-            await self._run_all(self._start_node(node, ()) for node in nodes)
+            await self._run_concurrently(self._start_node(node, ()) for node in nodes)
         except BaseException:
             await self.stop()
             raise
@@ -244,15 +244,15 @@ class BeamLab(Lab):
 
     def _node_environment(self, name: NodeId, epmd_port: int) -> dict[str, str]:
         variables = {"MASTERLESS_NAME": name, "MASTERLESS_NODES": ",".join(self.nodes.names())}
-        return variables | self._network_environment(epmd_port)
+        return variables | self._network_env_vars(epmd_port)
 
-    def _network_environment(self, epmd_port: int) -> dict[str, str]:
+    def _network_env_vars(self, epmd_port: int) -> dict[str, str]:
         hosts = {"ERL_INETRC": str(self.root / "inetrc")} if self.beam.host != LOOPBACK else {}
         return hosts | {"ERL_EPMD_PORT": str(epmd_port)}
 
     def _write_shell_script(self, name: NodeId, search_path: str) -> None:
         """Write the script for `remote_shell_path`. `iex` reads the cookie from its home directory."""
-        variables = self._network_environment(self.observer_port)
+        variables = self._network_env_vars(self.observer_port)
         variables |= {"HOME": str(self.root), "PATH": search_path, RUN_VARIABLE: str(self.root)}
         flags = f"{self._erl_flags()} -hidden -start_epmd false"
         command = ["env", *map("=".join, variables.items()), "iex", "--erl", flags]

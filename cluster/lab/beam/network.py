@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 from cluster.lab.beam.options import LOOPBACK
 from cluster.lab.lab_facts import LabFactEmitter
-from cluster.lab.links import LabLinks
+from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -37,19 +37,19 @@ CHUNKS_MAX: Final = 256
 _Handler = Callable[[StreamReader, StreamWriter], Awaitable[None]]
 
 
-class _Registration(NamedTuple):
+class _EpmdRegistration(NamedTuple):
     node: NodeId
     port: int
     details: bytes
     """The node's type, protocol versions and name, which a lookup returns unchanged."""
 
 
-class BeamNetwork(LabLinks):
-    """The port mappers and the proxies, which apply the faults that `LabLinks` keeps."""
+class BeamNetwork(LabNetworkFaults):
+    """The port mappers and the proxies, which apply the faults that `LabNetworkFaults` keeps."""
 
     def __init__(self, nodes: LabNodes, facts: LabFactEmitter, undo_stack: UndoStack) -> None:
         super().__init__(nodes, facts, undo_stack)
-        self._registered: dict[bytes, _Registration] = {}
+        self._registered: dict[bytes, _EpmdRegistration] = {}
         self._creations = count(4)  # Lower numbers belong to an older protocol.
         self._ports: dict[object, int] = {}
         self._servers: list[asyncio.Server] = []
@@ -57,13 +57,13 @@ class BeamNetwork(LabLinks):
         self._faults_changed = asyncio.Condition()
 
     @property
-    def has_cuts(self) -> bool:
+    def has_cut_links(self) -> bool:
         return bool(self._cuts.acts)
 
     @property
     def max_injected_delay_s(self) -> float:
         """The longest time for which the current faults hold back a message, in seconds."""
-        return math.inf if self.has_cuts else max(self._delays_ms.values(), default=0) / 1_000
+        return math.inf if self.has_cut_links else max(self._delays_ms.values(), default=0) / 1_000
 
     async def epmd_port(self, node: NodeId | None) -> int:
         """Return the port of a node's port mapper. With None, return the one for observers."""
@@ -84,7 +84,7 @@ class BeamNetwork(LabLinks):
         return False
 
     def is_link_up(self, sender: NodeId, receiver: NodeId) -> bool:
-        one_way = self._cuts.one_way_targets_of(sender)
+        one_way = self._cuts.one_way_blocked_peers(sender)
         return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
 
     async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
@@ -117,7 +117,9 @@ class BeamNetwork(LabLinks):
             if node is None or not node.encode().startswith(name + b"@"):
                 await reader.read(1)  # An observer or a child process isn't listed.
                 return
-            entry = self._registered[name] = _Registration(node, int.from_bytes(body[:2]), body[2:])
+            entry = self._registered[name] = _EpmdRegistration(
+                node, int.from_bytes(body[:2]), body[2:]
+            )
             try:
                 await reader.read(1)  # A registration lasts as long as its connection.
             finally:

@@ -26,9 +26,9 @@ from cluster.effects import (
 )
 from cluster.facts import Fact
 from cluster.inputs import (
-    LinksCommand,
     PublishCommand,
     Request,
+    SetBroadcastPeersCommand,
     TopicQuery,
 )
 from cluster.messages import (
@@ -44,7 +44,7 @@ from cluster.runtime.maelstrom.host import MaelstromHost
 from cluster.runtime.maelstrom.protocol import (
     PEER,
     Body,
-    Code,
+    MaelstromErrorCode,
     MaelstromMessage,
     MalformedLineError,
     decode,
@@ -110,7 +110,7 @@ KEY: Final = b"maelstrom"
 class AdapterError(Exception):
     """A request failed. `code` is the Maelstrom error code for the reply."""
 
-    def __init__(self, code: Code, text: str) -> None:
+    def __init__(self, code: MaelstromErrorCode, text: str) -> None:
         super().__init__(text)
         self.code = code
 
@@ -158,7 +158,9 @@ class MaelstromAdapter:
         except MalformedLineError as error:
             self._log_error(f"invalid message: {error}: {data[:120]!r}")
             if error.client and error.msg_id is not None:
-                self._send_error(error.client, error.msg_id, Code.MALFORMED_REQUEST, str(error))
+                self._send_error(
+                    error.client, error.msg_id, MaelstromErrorCode.MALFORMED_REQUEST, str(error)
+                )
             return self._take_output_lines()
         try:
             self._handle_message(line)
@@ -194,7 +196,8 @@ class MaelstromAdapter:
             return
         if self._host is None:
             raise AdapterError(
-                Code.TEMPORARILY_UNAVAILABLE, "the node has not received an init message yet"
+                MaelstromErrorCode.TEMPORARILY_UNAVAILABLE,
+                "the node has not received an init message yet",
             )
         if body.type == PEER:
             self._handle_packet(self._host, message)
@@ -216,7 +219,7 @@ class MaelstromAdapter:
         answer = {"type": f"{request.body.type}_ok", "in_reply_to": request.body.msg_id, **body}
         self._out.append(encode(self._name, request.src, answer))
 
-    def _send_error(self, to: str, msg_id: int | None, code: Code, text: str) -> None:
+    def _send_error(self, to: str, msg_id: int | None, code: MaelstromErrorCode, text: str) -> None:
         body: ReplyBody = {"type": "error", "in_reply_to": msg_id, "code": int(code), "text": text}
         self._out.append(encode(self._name, to, body))
 
@@ -226,10 +229,13 @@ class MaelstromAdapter:
         body = message.body
         if self._host is not None:
             raise AdapterError(
-                Code.PRECONDITION_FAILED, f"this node is already initialized as {self._name}"
+                MaelstromErrorCode.PRECONDITION_FAILED,
+                f"this node is already initialized as {self._name}",
             )
         if body.node_id not in body.node_ids:
-            raise AdapterError(Code.MALFORMED_REQUEST, "node_id is not among node_ids")
+            raise AdapterError(
+                MaelstromErrorCode.MALFORMED_REQUEST, "node_id is not among node_ids"
+            )
         self._name = body.node_id
         self._epoch = self._now // EPOCH_US
         self._all_nodes = tuple(sorted(map(NodeId, body.node_ids)))
@@ -269,13 +275,19 @@ class MaelstromAdapter:
             case "topology":
                 if self._follow_topology:
                     links = (body.topology or {}).get(self._name, ())
-                    host.submit(LinksCommand(tuple(map(NodeId, links))), lambda _: None, self._now)
+                    host.submit(
+                        SetBroadcastPeersCommand(tuple(map(NodeId, links))),
+                        lambda _: None,
+                        self._now,
+                    )
                 self._reply(message, {})
             case "broadcast" | "read" | "add":
                 request = self._translate_request(body)
                 host.submit(request, lambda response: self._respond(message, response), self._now)
             case _:
-                raise AdapterError(Code.NOT_SUPPORTED, f"unsupported message type {body.type!r}")
+                raise AdapterError(
+                    MaelstromErrorCode.NOT_SUPPORTED, f"unsupported message type {body.type!r}"
+                )
 
     def _translate_request(self, body: Body) -> Request:
         match body.type, self._workload:
@@ -293,15 +305,16 @@ class MaelstromAdapter:
                 return UpdateRequest(KEY, CounterAdd(self._parse_counter_delta(body)))
             case _:
                 text = f"the {self._workload} workload does not support {body.type!r} messages"
-                raise AdapterError(Code.NOT_SUPPORTED, text)
+                raise AdapterError(MaelstromErrorCode.NOT_SUPPORTED, text)
 
     def _parse_counter_delta(self, body: Body) -> int:
         delta = body.delta
         if isinstance(delta, UnsetType):
-            raise AdapterError(Code.MALFORMED_REQUEST, "'delta' is missing")
+            raise AdapterError(MaelstromErrorCode.MALFORMED_REQUEST, "'delta' is missing")
         if abs(delta) > AMOUNT_MAX or (delta < 0 and self._workload == "g-counter"):
             raise AdapterError(
-                Code.MALFORMED_REQUEST, f"delta {delta} is out of range for this workload"
+                MaelstromErrorCode.MALFORMED_REQUEST,
+                f"delta {delta} is out of range for this workload",
             )
         return delta
 
@@ -314,7 +327,7 @@ class MaelstromAdapter:
 
 def required_field(field: Raw | UnsetType, name: str) -> Raw:
     if isinstance(field, UnsetType):
-        raise AdapterError(Code.MALFORMED_REQUEST, f"{name!r} is missing")
+        raise AdapterError(MaelstromErrorCode.MALFORMED_REQUEST, f"{name!r} is missing")
     return field
 
 
@@ -327,7 +340,7 @@ def element_from_json(element: Raw) -> int | str:
     text = bytes(element).decode()
     if len(text) > ELEMENT_CHARACTERS_MAX:
         limit = f"an element must not be longer than {ELEMENT_CHARACTERS_MAX} characters"
-        raise AdapterError(Code.MALFORMED_REQUEST, limit)
+        raise AdapterError(MaelstromErrorCode.MALFORMED_REQUEST, limit)
     is_integer = len(text) <= DIGITS_MAX and text.lstrip("-").isdigit()
     return int(text) if is_integer and abs(int(text)) <= AMOUNT_MAX else text
 
@@ -346,14 +359,18 @@ def to_reply_body(response: Response, workload: Workload) -> ReplyBody:
             return {"value": _decode_value(versions, workload)}
         case WriteResponse(outcome, detail=detail):
             if outcome != "ok":
-                raise AdapterError(Code.TIMEOUT, f"{outcome}: {detail}")
+                raise AdapterError(MaelstromErrorCode.TIMEOUT, f"{outcome}: {detail}")
             return {}
         case TopicHistory(items):
             return {"messages": [msgspec.Raw(item.payload) for item in items]}
         case BroadcastItem():
             return {}
         case Refusal(status, error, detail):
-            code = Code.TEMPORARILY_UNAVAILABLE if status == 503 else Code.MALFORMED_REQUEST
+            code = (
+                MaelstromErrorCode.TEMPORARILY_UNAVAILABLE
+                if status == 503
+                else MaelstromErrorCode.MALFORMED_REQUEST
+            )
             raise AdapterError(code, f"{error}: {detail}")
         case _:
             raise AssertionError(f"unexpected response type: {response}")

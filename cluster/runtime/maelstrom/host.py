@@ -32,11 +32,11 @@ from cluster.facts import Fact
 from cluster.inputs import (
     Booted,
     Input,
+    PacketReceived,
     Persisted,
-    Received,
     Request,
-    Requested,
     RequestId,
+    RequestReceived,
     TimerFired,
     TimerKey,
 )
@@ -157,7 +157,7 @@ class MaelstromHost:
         self._feed_input(Booted(tuple(map(address_of, seeds)), pid), now)
 
     def on_packet(self, packet: Packet, source: str, size_bytes: int, now: int) -> None:
-        self._feed_input(Received(packet, address_of(source), size_bytes), now)
+        self._feed_input(PacketReceived(packet, address_of(source), size_bytes), now)
 
     def submit(self, request: Request, on_response: ResponseCallback, now: int) -> None:
         """Submit a request. `on_response` is called once with the response, possibly before this method
@@ -166,7 +166,7 @@ class MaelstromHost:
         self._last_request += 1
         request_id = RequestId(self._last_request)
         self._callbacks[request_id] = on_response
-        self._feed_input(Requested(request_id, request), now)
+        self._feed_input(RequestReceived(request_id, request), now)
 
     def next_deadline_us(self) -> int | None:
         """Return the deadline of the next timer in microseconds, or None if no timer is set."""

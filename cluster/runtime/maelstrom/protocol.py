@@ -14,7 +14,7 @@ PEER: Final = "masterless"
 """Message type that carries masterless packets between nodes."""
 
 
-class Code(IntEnum):
+class MaelstromErrorCode(IntEnum):
     """Error codes from Maelstrom's doc/protocol.md. TIMEOUT and CRASH mean an unknown outcome."""
 
     TIMEOUT = 0
@@ -32,7 +32,7 @@ class Code(IntEnum):
     @property
     def is_definite_failure(self) -> bool:
         """Whether the error guarantees that the request was not applied and never will be."""
-        return self not in (Code.TIMEOUT, Code.CRASH)
+        return self not in (MaelstromErrorCode.TIMEOUT, MaelstromErrorCode.CRASH)
 
 
 class Body(Struct, frozen=True):

@@ -129,7 +129,7 @@ def is_wildcard(host: str) -> bool:
 
 def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
     """Return a UDP socket and a listening TCP socket that are bound to the same port."""
-    host, requested_port = _resolve_bind_address(address, port_for_error_hint=7400)
+    host, requested_port = _resolve_bind_address(address, example_port=7400)
     for _ in range(BIND_TRIES):
         udp_socket = _bind_socket(host, requested_port, socket.SOCK_DGRAM)
         try:
@@ -147,16 +147,14 @@ def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
 
 
 def bind_listener(address: str) -> socket.socket:
-    return _bind_socket(
-        *_resolve_bind_address(address, port_for_error_hint=7500), socket.SOCK_STREAM
-    )
+    return _bind_socket(*_resolve_bind_address(address, example_port=7500), socket.SOCK_STREAM)
 
 
-def _resolve_bind_address(address: str, port_for_error_hint: int) -> HostAndPort:
+def _resolve_bind_address(address: str, example_port: int) -> HostAndPort:
     endpoint = parse_address(resolve_address(address) or "")
     if endpoint is None:
         raise BindError(
-            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:{port_for_error_hint}.",
+            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:{example_port}.",
             kind="bad-address",
         )
     return endpoint

@@ -6,7 +6,7 @@ from typing import Final, Protocol
 
 from cluster.effects import Response
 from cluster.facts import DropReason
-from cluster.inputs import Requested, RequestId
+from cluster.inputs import RequestId, RequestReceived
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -52,7 +52,7 @@ class RequestSink(Protocol):
 
     def next_request(self) -> RequestId: ...
 
-    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
+    def ask(self, requests: list[RequestReceived], receiver: ResponseReceiver) -> None:
         """Submit a batch of requests. The responses go to `receiver`, possibly before this method
         returns.
         """
@@ -81,7 +81,7 @@ class ClientConnection:
         self._open: dict[RequestId, int] = {}
 
     def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
-        requests: list[Requested] = []
+        requests: list[RequestReceived] = []
         for data in frames:
             try:
                 body = decode(data).body
@@ -98,7 +98,7 @@ class ClientConnection:
                     stream.compound = call.compound
                     request_id = self._node.next_request()
                     self._open[request_id] = call.number
-                    requests.append(Requested(request_id, call.request))
+                    requests.append(RequestReceived(request_id, call.request))
         if requests:
             self._node.ask(requests, self)
 

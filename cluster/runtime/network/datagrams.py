@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Protocol, cast
 
 from cluster.config import PACKET_BYTES_MAX
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import (
     Packet,
     Ping,
@@ -164,7 +164,7 @@ class UdpTransport(asyncio.DatagramProtocol):
                 receiver.rejected("loss", packet.sender or source, detail)
                 return
         receiver.datagram_from(packet.sender, source)
-        receiver.arrived([Received(packet, source, len(data))])
+        receiver.arrived([PacketReceived(packet, source, len(data))])
 
     def error_received(self, exc: Exception) -> None:
         """Ignore a delivery error, because the protocol detects lost datagrams itself."""

@@ -138,7 +138,7 @@ class TransportFaults:
 
     def is_cut(self, name: NodeId, address: Address, direction: Literal["in", "out"]) -> bool:
         """Return whether traffic in this direction is dropped for this peer."""
-        return _rule_for_peer(self._cut, name, address) in ("both", direction)
+        return _fault_rule_for_peer(self._cut, name, address) in ("both", direction)
 
     def is_cut_either_way(self, name: NodeId, address: Address) -> bool:
         """Return whether either direction is cut, which makes a TCP handshake impossible."""
@@ -146,21 +146,21 @@ class TransportFaults:
 
     def should_drop_datagram(self, name: NodeId, address: Address) -> bool:
         """Decide at random whether to drop one datagram."""
-        fraction = _rule_for_peer(self._loss, name, address) or 0.0
+        fraction = _fault_rule_for_peer(self._loss, name, address) or 0.0
         return fraction > 0 and self._rng.random() < fraction
 
     def has_loss_or_delay(self, name: NodeId, address: Address) -> bool:
         """Return whether injected loss or delay can hold back traffic to this peer."""
-        lossy = _rule_for_peer(self._loss, name, address)
-        return bool(lossy or _rule_for_peer(self._delay_us, name, address))
+        lossy = _fault_rule_for_peer(self._loss, name, address)
+        return bool(lossy or _fault_rule_for_peer(self._delay_us, name, address))
 
     def delay_for_packet_us(self, name: NodeId, address: Address, *, is_tcp: bool) -> int:
         """Return the injected delay for one packet in microseconds, including any TCP
         retransmissions.
         """
-        delay_us = _rule_for_peer(self._delay_us, name, address) or 0
+        delay_us = _fault_rule_for_peer(self._delay_us, name, address) or 0
         if is_tcp:
-            fraction = _rule_for_peer(self._loss, name, address) or 0.0
+            fraction = _fault_rule_for_peer(self._loss, name, address) or 0.0
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if fraction <= 0 or self._rng.random() >= fraction:
@@ -170,7 +170,7 @@ class TransportFaults:
         return delay_us
 
 
-def _rule_for_peer(rules: dict[str, _Rule], name: NodeId, address: Address) -> _Rule | None:
+def _fault_rule_for_peer(rules: dict[str, _Rule], name: NodeId, address: Address) -> _Rule | None:
     return rules.get(name, rules.get(address, rules.get(EVERYONE)))
 
 

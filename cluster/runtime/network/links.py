@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX, SECOND
 from cluster.facts import DropReason
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import (
     ClientCall,
     Hello,
@@ -285,7 +285,7 @@ class PeerLinks:
             self._on_dial_failed(peer, "closed")
             return
         self._monitor.watch_connection(stream, peer)
-        peer.swap_stream(stream, outgoing=True)
+        peer.replace_stream(stream, outgoing=True)
         cut = self._faults.is_cut(peer.name, peer.address, "out")
         for framed in peer.take_queued_frames(stream.peer_name):
             if not cut:
@@ -305,13 +305,13 @@ class PeerLinks:
                 peer.stream.write(framed)
             return
         dropped = peer.take_queued_frames()
-        self._record_failure(peer, error or reason)
+        self._record_tcp_failure(peer, error or reason)
         if reason == "refused":
             peer.answers = False  # The peer may restart with an older release.
         if dropped or not is_probe:
             self._events.link_lost(peer.address, reason)
 
-    def _record_failure(self, peer: PeerLink, error: str) -> None:
+    def _record_tcp_failure(self, peer: PeerLink, error: str) -> None:
         peer.heard = False
         self._reachability.record_tcp_failure(peer.name, error, clock.now())
 
@@ -319,7 +319,7 @@ class PeerLinks:
 
     def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
         peer, faults = self._peer_by_stream.get(stream), self._faults
-        arrived: list[Received] = []
+        arrived: list[PacketReceived] = []
         for index, data in enumerate(frames):
             try:
                 packet = decode(data)
@@ -337,7 +337,7 @@ class PeerLinks:
             elif type(packet.body) is Hello:
                 peer = self._on_hello(stream, peer, packet.body)
             else:
-                arrived.append(Received(packet, peer.address, len(data)))
+                arrived.append(PacketReceived(packet, peer.address, len(data)))
         if peer is not None:
             peer.heard = True
         if arrived:
@@ -356,7 +356,7 @@ class PeerLinks:
             return  # An injected cut also hides the closing of a connection.
         reason: LossReason = "timeout" if stream.silent else "closed"
         if not stream.heard and not stream.stalled:
-            self._record_failure(peer, reason)
+            self._record_tcp_failure(peer, reason)
         self._events.link_lost(peer.address, reason)
         if not peer.dialling and (stream.heard or clock.now() - stream.opened > PROVEN_US):
             self._dial(peer)
@@ -423,7 +423,7 @@ class PeerLinks:
         self._monitor.watch_connection(stream, peer)
         if hello.answers:
             stream.write_expecting_no_reply(self._encode_hello_frame())
-        replaced = peer.swap_stream(stream, outgoing=False)
+        replaced = peer.replace_stream(stream, outgoing=False)
         if replaced is not None:
             self._peer_by_stream.pop(replaced, None)
             replaced.abort()
@@ -443,7 +443,7 @@ class PeerLinks:
                 dialled = peer.dialled is stream
                 peer.remove_and_check_if_last(stream)
                 self._peer_by_stream[stream] = advertised_link
-                replaced = advertised_link.swap_stream(stream, outgoing=dialled)
+                replaced = advertised_link.replace_stream(stream, outgoing=dialled)
                 if replaced is not None:
                     self._peer_by_stream.pop(replaced, None)
                     replaced.close()

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.errors import ErrorText
-from cluster.inputs import NamesChanged
+from cluster.inputs import DnsChanged
 from cluster.runtime.network.addresses import (
     BindError,
     format_address,
@@ -57,7 +57,7 @@ class ConfiguredAddresses(Struct, frozen=True):
             parse_address(address) for address in (self.gossip, self.http_address, *self.seeds)
         )
 
-    def resolve(self, previous: NamesChanged | None = None) -> NamesChanged | None:
+    def resolve(self, previous: DnsChanged | None = None) -> DnsChanged | None:
         """Resolve all names, or return None if the node's own name doesn't resolve. This call
         blocks.
         """
@@ -68,7 +68,7 @@ class ConfiguredAddresses(Struct, frozen=True):
         if gossip is None or http_address is None:
             return None
         resolved = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
-        return NamesChanged(tuple(sorted(resolved))[:SEEDS_MAX], gossip, http_address)
+        return DnsChanged(tuple(sorted(resolved))[:SEEDS_MAX], gossip, http_address)
 
     def _resolve_own_address(self, host_port: str, previous: str) -> Address | None:
         """Resolve one of the node's own addresses, preferring a result that peers can reach.
@@ -88,7 +88,7 @@ class ConfiguredAddresses(Struct, frozen=True):
             else min(resolved, key=preference_key, default=None)
         )
 
-    def unroutable_address_error(self, resolved: NamesChanged) -> ErrorText:
+    def unroutable_address_error(self, resolved: DnsChanged) -> ErrorText:
         """Return an error message if the node's own name resolves to an address that peers cannot
         reach.
 
@@ -142,14 +142,14 @@ def _with_default_port(address: str, port: int) -> str:
 
 
 async def _resolve_in_thread(
-    names: ConfiguredAddresses, previous: NamesChanged | None = None
-) -> NamesChanged | None:
+    names: ConfiguredAddresses, previous: DnsChanged | None = None
+) -> DnsChanged | None:
     """Resolve the names in a daemon thread.
 
     A lookup can block for many seconds while DNS is down. asyncio's executor would wait for it at
     exit and delay the shutdown.
     """
-    future: Future[NamesChanged | None] = Future()
+    future: Future[DnsChanged | None] = Future()
     future.set_running_or_notify_cancel()  # A lookup can't be cancelled.
 
     def resolve() -> None:
@@ -164,7 +164,7 @@ async def _resolve_in_thread(
 
 async def resolve_own_addresses(
     names: ConfiguredAddresses, warn: Callable[[str], None]
-) -> NamesChanged:
+) -> DnsChanged:
     """Wait until the node's own names resolve, and return all resolved addresses.
 
     Raise `BindError` after `OWN_NAME_TIMEOUT_S`, or if peers could not reach the result.
@@ -192,7 +192,7 @@ async def resolve_own_addresses(
 
 
 async def watch_dns_changes(
-    names: ConfiguredAddresses, previous: NamesChanged, on_change: Callable[[NamesChanged], None]
+    names: ConfiguredAddresses, previous: DnsChanged, on_change: Callable[[DnsChanged], None]
 ) -> None:
     """Resolve the names periodically until cancelled, and call `on_change` when the result changes."""
     while True:
@@ -201,7 +201,7 @@ async def watch_dns_changes(
         if resolved is None:
             continue  # Keep the previous addresses while DNS is unavailable.
         if not resolved.seeds:
-            resolved = NamesChanged(previous.seeds, resolved.gossip, resolved.http_address)
+            resolved = DnsChanged(previous.seeds, resolved.gossip, resolved.http_address)
         if resolved != previous:
             previous = resolved
             on_change(resolved)

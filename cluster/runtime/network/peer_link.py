@@ -56,7 +56,7 @@ class PeerLink:
         self._queued_bytes = 0
         self._dials_first = own_address < address
 
-    def swap_stream(self, stream: FramedStream, *, outgoing: bool) -> FramedStream | None:
+    def replace_stream(self, stream: FramedStream, *, outgoing: bool) -> FramedStream | None:
         """Add a connection, and return the previous connection in the same direction, if any."""
         if outgoing:
             old, self.dialled = self.dialled, stream

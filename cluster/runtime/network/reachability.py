@@ -49,9 +49,9 @@ class _FailureStreak:
     def clear(self) -> None:
         self.count = 0
 
-    def is_conclusive(self, count_min: int, now: int) -> bool:
+    def is_conclusive(self, min_failures: int, now: int) -> bool:
         lasting = self.last_at - self.first_at >= LASTING_US
-        return self.count >= count_min and lasting and now - self.last_at <= EXPIRY_US
+        return self.count >= min_failures and lasting and now - self.last_at <= EXPIRY_US
 
 
 @dataclass(slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, Protocol, Self
 
 from cluster.facts import DropReason
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 
 
 class MessageWithCode(str):
@@ -37,7 +37,7 @@ INCOMING_CUT: Final = "incoming packet dropped by an injected cut"
 class PacketReceiver(Protocol):
     """The receiver of incoming packets, from both UDP and TCP."""
 
-    def arrived(self, packets: list[Received]) -> None:
+    def arrived(self, packets: list[PacketReceived]) -> None:
         """Handle the packets from one socket read, in order."""
         ...
 

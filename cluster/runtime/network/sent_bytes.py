@@ -79,7 +79,7 @@ class SentByteCounters:
         self._bytes[kind] = self._bytes.get(kind, 0) + len(framed)
         return framed
 
-    def take_counts(self) -> dict[str, int]:
+    def take_bytes_by_message_type(self) -> dict[str, int]:
         """Return the bytes sent by message type since the last call, and reset the counters."""
         counts, self._bytes = self._bytes, {}
         return {KINDS[kind]: size for kind, size in counts.items()}

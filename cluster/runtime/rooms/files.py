@@ -17,9 +17,9 @@ from cluster.errors import ClassifiedError
 from cluster.input_limits import InputLimitError, read_file
 from cluster.rooms.json_room import (
     CallbackRunner,
+    CallbackTimeoutError,
     JsonBehaviour,
     JsonRoom,
-    TookTooLongError,
     error_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
@@ -39,7 +39,7 @@ class RoomFileError(ClassifiedError[RoomFileErrorKind]):
     """The rooms file cannot be loaded. The message gives the reason."""
 
 
-class LoggedOutput(TextIOBase):
+class PrintToLogStream(TextIOBase):
     """A text stream that writes each line to the node's log."""
 
     def __init__(self) -> None:
@@ -65,7 +65,7 @@ class CallbackTimeLimit:
 
     def _on_alarm(self, *_: object) -> None:
         if self._running:
-            raise TookTooLongError(f"took longer than {TOO_LONG_S} s")
+            raise CallbackTimeoutError(f"took longer than {TOO_LONG_S} s")
 
     def run(self, method: Callable[[], Any]) -> Any:
         self._running = True
@@ -81,7 +81,7 @@ def load_rooms(path: Path, run_callback: CallbackRunner = lambda method: method(
     """Load and register every `JsonRoom` class in a file. The rooms then run in the current process
     instead of a worker process.
     """
-    log = LoggedOutput()
+    log = PrintToLogStream()
     with redirect_stdout(log):
         kinds = load_room_types(
             path, read_source(path), run_callback, lambda line: log.write(f"{line}\n")

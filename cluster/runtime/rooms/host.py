@@ -21,8 +21,8 @@ import msgspec
 
 from cluster.effects import Response
 from cluster.errors import ErrorText
-from cluster.inputs import Requested, RequestId
-from cluster.rooms.execution import WorkerBehaviour, undecodable_job_result
+from cluster.inputs import RequestId, RequestReceived
+from cluster.rooms.execution import WorkerBehaviour, job_result_for_decode_error
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.node_log import LOG
 from cluster.runtime.process import READY_WITHIN_S
@@ -103,11 +103,11 @@ class RoomHost:
 
     async def _run(self, job: RoomJob) -> JobResult:
         try:
-            return decode_result(await self._worker.exchange(_encode(job), KILL_AFTER_S))
+            return decode_result(await self._worker.send_and_receive(_encode(job), KILL_AFTER_S))
         except WorkerError as error:
             return failed_result("fatal", await self._kill_failed_worker(error))
         except UNDECODABLE as error:
-            return undecodable_job_result(error)
+            return job_result_for_decode_error(error)
 
     async def _kill_failed_worker(self, error: WorkerError) -> ErrorText:
         """Kill the worker, and return a description of its failure."""
@@ -146,7 +146,7 @@ class RoomHost:
         module_path = tuple(map(os.fsencode, sys.path))
         request = LoadRequest(os.fsencode(self._path), module_path, self._source)
         try:
-            encoded = await self._worker.exchange(_encode(request), self._import_within_s)
+            encoded = await self._worker.send_and_receive(_encode(request), self._import_within_s)
             response = msgspec.msgpack.decode(encoded, type=LoadResponse)
         except WorkerError as error:
             kind = "rooms-timed-out" if error.kind == "timeout" else "worker-failed"
@@ -174,5 +174,5 @@ class _ResponseReceiver:
 
 def _send_worker_report(driver: Driver, report: WorkerReport) -> asyncio.Future[Response]:
     response = _ResponseReceiver()
-    driver.ask([Requested(driver.next_request(), report)], response)
+    driver.ask([RequestReceived(driver.next_request(), report)], response)
     return response.future

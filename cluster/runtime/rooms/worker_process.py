@@ -94,7 +94,7 @@ class WorkerProcess(asyncio.Protocol):
         assert worker.stdout is not None
         self._output = _PipeLogger(self._resources.enter_context(worker.stdout).fileno())
 
-    async def exchange(self, payload: bytes, timeout_s: float) -> bytes:
+    async def send_and_receive(self, payload: bytes, timeout_s: float) -> bytes:
         """Send a frame and return the response. Raises `WorkerError`."""
         if self._transport is None or not self.is_connected:
             raise WorkerError("the worker exited", kind="exited")

@@ -144,8 +144,10 @@ def _in_use_message(path: Path, lock_fd: int) -> str:
     return f"{path} is in use by process {owner_pid}. Stop that node first, or {alternative}."
 
 
-def claim_directory(path: Path, expected: NodeIdentity, wall_ms: int) -> NodeIdentity:
-    """Verify that the directory belongs to the node `expected`, and persist a new boot epoch.
+def verify_owner_and_bump_epoch(
+    path: Path, expected_identity: NodeIdentity, wall_ms: int
+) -> NodeIdentity:
+    """Verify that the directory belongs to the node `expected_identity`, and persist a new boot epoch.
 
     The epoch increases even if the system clock was set back. It is at least the Unix time in
     milliseconds, so it also increases after the disk was lost. Seconds would be too coarse, because
@@ -158,13 +160,13 @@ def claim_directory(path: Path, expected: NodeIdentity, wall_ms: int) -> NodeIde
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
-            f"{path} is an older copy of the data of {expected.name}. Choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
+            f"{path} is an older copy of the data of {expected_identity.name}. Choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
             kind="older-copy",
         )
     if stored is not None:
-        _check_identity(path, expected, stored)
+        _check_identity(path, expected_identity, stored)
     last_epoch = 0 if stored is None else stored.epoch
-    identity = replace(expected, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
+    identity = replace(expected_identity, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
     try:
         _write_identity(path, identity)
     except OSError as error:
@@ -182,7 +184,7 @@ def persist_boot_epoch(path: Path, identity: NodeIdentity, epoch: int) -> None:
 
 
 def mark_directory_stale(path: Path) -> None:
-    """Mark the directory as a stale copy, so that `claim_directory` rejects it.
+    """Mark the directory as a stale copy, so that `verify_owner_and_bump_epoch` rejects it.
 
     A write error is ignored, because the node's peers will detect the stale copy again.
     """
@@ -192,7 +194,7 @@ def mark_directory_stale(path: Path) -> None:
 
 def unmark_directory_stale(path: Path) -> None:
     """Remove the marker that identifies the directory as a stale copy. If the removal fails,
-    `claim_directory` continues to reject the directory.
+    `verify_owner_and_bump_epoch` continues to reject the directory.
     """
     with suppress(OSError):
         (path / OLDER_COPY_FILE).unlink()

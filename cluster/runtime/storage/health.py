@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from cluster.errors import ErrorText
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import (
     can_file_grow,
@@ -77,7 +78,7 @@ class DiskHealth:
             return True  # A missing directory is reported separately.
         return disk.f_bavail * disk.f_frsize >= FULL_BYTES
 
-    def missing_file_error(self) -> str:
+    def missing_file_error(self) -> ErrorText:
         """Check that the open data file still exists at its path. Return an error message if it
         doesn't, or "" otherwise.
 

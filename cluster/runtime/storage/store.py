@@ -33,9 +33,9 @@ from cluster.runtime.storage.data_file import classify_lmdb_error, open_lmdb_and
 from cluster.runtime.storage.datadir import (
     NodeIdentity,
     acquire_directory_lock_fd,
-    claim_directory,
     mark_directory_stale,
     persist_boot_epoch,
+    verify_owner_and_bump_epoch,
 )
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.layout import (
@@ -113,7 +113,7 @@ class Store:
         self._path = path
         self._lock = acquire_directory_lock_fd(path)
         try:
-            self.identity = claim_directory(
+            self.identity = verify_owner_and_bump_epoch(
                 path, NodeIdentity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
             self._env, self._records, self._hints, self._meta = open_lmdb_and_tables(path)
@@ -185,7 +185,7 @@ class Store:
             self._commit_scheduled = True
             call_soon(self._commit)
 
-    def record_used_epoch(self, epoch: int) -> None:
+    def record_used_boot_epoch(self, epoch: int) -> None:
         """Record that an earlier boot already used `epoch`, so that the next boot chooses a higher
         epoch.
         """
@@ -214,7 +214,7 @@ class Store:
             self._work.put(batch)
             self._work.put(None)
             self._thread.join()
-        self._close_reader()
+        self._close_read_transaction()
         self._env.close()
         os.close(self._lock)
 
@@ -254,7 +254,7 @@ class Store:
         batch.gained.clear()
         self._cache.clear()
         self._last_lookup = _NO_LOOKUP
-        self._close_reader()
+        self._close_read_transaction()
         with self._env.begin(write=True) as txn:
             txn.drop(self._records, delete=False)
             txn.drop(self._hints, delete=False)
@@ -288,10 +288,10 @@ class Store:
         cache[key] = record
 
     def _row_exists(self, db_key: bytes) -> bool:
-        row = self._pending_row(db_key)
+        row = self._uncommitted_record(db_key)
         return (self._get(db_key) if row is NOT_QUEUED else row) is not None
 
-    def _pending_row(self, db_key: bytes) -> StoredRecord | None:
+    def _uncommitted_record(self, db_key: bytes) -> StoredRecord | None:
         """Return the uncommitted write for a database key, or `NOT_QUEUED` if there is none."""
         row = self._queued.records.get(db_key, NOT_QUEUED)
         if row is NOT_QUEUED and self._committing is not None:
@@ -306,7 +306,7 @@ class Store:
         self._work.put(self._committing)
 
     def _on_committed(self, batch: WriteBatch) -> None:
-        self._close_reader()
+        self._close_read_transaction()
         self._committing = None
         self.bytes_written += batch.written
         self.health.record_commit_success(batch.written)
@@ -334,7 +334,7 @@ class Store:
 
     def _grow_lmdb_map(self, batch: WriteBatch) -> None:
         # Resize in this thread, not in the commit thread, because no transaction may be open.
-        self._close_reader()
+        self._close_read_transaction()
         try:
             self._env.set_mapsize(self._env.info()["map_size"] * 2)
         except (lmdb.Error, OverflowError) as error:
@@ -404,7 +404,7 @@ class Store:
         if cached is not None:
             return cached
         db_key = record_key(partition, key)
-        row = self._pending_row(db_key)
+        row = self._uncommitted_record(db_key)
         if row is NOT_QUEUED:
             blob = self._get(db_key)
             row = None if blob is None else decode_record(blob)
@@ -485,10 +485,10 @@ class Store:
             row: Any = self._reader.get(db_key)  # This is bytes, because buffers are disabled.
             return row
         except lmdb.Error:
-            self._close_reader()  # A transaction is unusable after an error.
+            self._close_read_transaction()  # A transaction is unusable after an error.
             return b""  # The page is corrupt, so treat the row as corrupt.
 
-    def _close_reader(self) -> None:
+    def _close_read_transaction(self) -> None:
         """Close the shared read transaction, so that the next read sees the latest commit."""
         if self._reader is not None:
             self._reader.abort()

@@ -70,7 +70,7 @@ class KeyOperation(RetryableOperation):
         return (self.value, *(f"{self.value}.{more}" for more in range(1, self.amount)))
 
 
-class KeyLog(OperationLog[KeyOperation]):
+class KeyOperationLog(OperationLog[KeyOperation]):
     """The history of key operations in one simulation."""
 
     def begin_operation(
@@ -95,7 +95,7 @@ class KeyLog(OperationLog[KeyOperation]):
                 key=key,
                 invoked=at,
                 value=str(amount) if kind == "count" else value,
-                dependencies=self.find_write_numbers(key, values, saw_tombstone=deleted),
+                dependencies=self.find_write_ids(key, values, saw_tombstone=deleted),
                 repeatable=kind not in UPDATES,
                 amount=amount,
                 context=read.context,
@@ -127,7 +127,7 @@ class KeyClients(Clients[KeyOperation]):
     def __init__(
         self, nodes: Nodes, names: list[str], timeout_us: int, kept_max: int | None = None
     ) -> None:
-        self.history = KeyLog(kept_max)
+        self.history = KeyOperationLog(kept_max)
         super().__init__(nodes, names, self.history)
         self._timeout_us = timeout_us
         self.listeners: list[AnswerListener] = []
@@ -172,7 +172,7 @@ class KeyClients(Clients[KeyOperation]):
             self.log.end(op, "ok", self.now, values)
 
 
-class MixedClients(KeyClients):
+class MixedWorkloadClients(KeyClients):
     """Clients that each run a random sequence of reads, writes, deletes, and counter and set
     updates.
 
@@ -217,14 +217,16 @@ class MixedClients(KeyClients):
         op = self.history.begin_operation(client_id, "read", key, self.now)
         self.send_with_retries(op, GetRequest(key.encode()), rng, on_done)
 
-    def _write(self, client_id: int, key: str, rng: Random, read: KeyOperation | None) -> None:
-        """Write a key using the causal context from `read`, or without a context if `read` is None.
+    def _write(
+        self, client_id: int, key: str, rng: Random, prior_read: KeyOperation | None
+    ) -> None:
+        """Write a key using the causal context from `prior_read`, or without a context if `prior_read` is None.
         Skip the write if the read failed.
         """
-        if self.stopped or (read is not None and read.outcome != "ok"):
+        if self.stopped or (prior_read is not None and prior_read.outcome != "ok"):
             self._schedule_next(client_id, rng)
             return
-        versions = (read.read if read is not None else None) or EMPTY
+        versions = (prior_read.read if prior_read is not None else None) or EMPTY
         context = versions.context
         deletes = bool(context) and rng.random() < DELETES
         op = self.history.begin_operation(
@@ -262,18 +264,21 @@ class MixedClients(KeyClients):
                 self.history.begin_operation(client_id, "add", key, self.now, amount=amount), rng
             )
 
-    def _remove_set_element(self, client_id: int, rng: Random, read: KeyOperation) -> None:
+    def _remove_set_element(self, client_id: int, rng: Random, prior_read: KeyOperation) -> None:
         """Send a request that removes a random element from a set. The element is chosen from the
-        result of the earlier `read`. If the set was empty, no request is sent.
+        result of the earlier `prior_read`. If the set was empty, no request is sent.
         """
-        typed_value = type_and_value(read.read) if read.read is not None else None
+        typed_value = type_and_value(prior_read.read) if prior_read.read is not None else None
         elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
             self._schedule_next(client_id, rng)
             return
         value = str(rng.choice(elements))
         self._send_crdt_update(
-            self.history.begin_operation(client_id, "remove", read.key, self.now, value=value), rng
+            self.history.begin_operation(
+                client_id, "remove", prior_read.key, self.now, value=value
+            ),
+            rng,
         )
 
     def _send_crdt_update(self, op: KeyOperation, rng: Random) -> None:
@@ -303,7 +308,7 @@ def _sibling_values(versions: Versions) -> list[str]:
 _JEPSEN_ENDS: Final[dict[str, JepsenEnd]] = {"ok": "ok", "failed": "fail", "maybe": "info"}
 
 
-def jepsen_history(log: KeyLog) -> list[JepsenOp]:
+def jepsen_history(log: KeyOperationLog) -> list[JepsenOp]:
     """Convert the log to a Jepsen history for `cluster.analysis.exports`.
 
     Typed values are decoded. A read of a key with siblings returns a list of all its values.
@@ -334,7 +339,7 @@ def _jepsen_read_value(versions: Versions) -> object:
     return values if len(values) > 1 else next(iter(values), None)
 
 
-def jepsen_rows(log: KeyLog) -> list[dict[str, Any]]:
+def jepsen_rows(log: KeyOperationLog) -> list[dict[str, Any]]:
     """Return invocations and completions in time order, as rows in Jepsen's format.
 
     An operation with an unknown outcome completes with the type "info".

@@ -15,7 +15,7 @@ from cluster.api.http import ServedNode
 from cluster.api.routes_kv import encode_context_header
 from cluster.client import operations
 from cluster.client.errors import ClientError
-from cluster.client.failover import Attempt, Failover, Operation
+from cluster.client.failover import Failover, Operation, SendAttempt
 from cluster.client.protocol import HttpReply, TransportError
 from cluster.config import SECOND, Config
 from cluster.effects import Response
@@ -82,7 +82,7 @@ class PublicClient:
                     clients.give_up(op)
                 on_done(op)
                 return
-            if isinstance(step, Attempt):
+            if isinstance(step, SendAttempt):
                 self._send(op, step, resume_operation)
             else:
                 clients.nodes.after(int(step * SECOND), lambda: resume_operation(None))
@@ -92,7 +92,7 @@ class PublicClient:
     def _send(
         self,
         op: KeyOperation,
-        attempt: Attempt,
+        attempt: SendAttempt,
         on_done: Callable[[HttpReply | TransportError], None],
     ) -> None:
         handler: Coroutine[Any, Any, HttpReply] = serve(self._node, attempt.request)
@@ -113,21 +113,21 @@ class PublicClient:
         self._clients.send_attempt(attempt.address, op, handler.send(None), on_result)
 
 
-def _client_operation(nodes: Failover, request: Request) -> Operation[Any]:
+def _client_operation(failover: Failover, request: Request) -> Operation[Any]:
     """Return the client operation that makes a request."""
     match request:
         case GetRequest(key):
-            return operations.get(nodes, key, None)
+            return operations.get(failover, key, None)
         case PutRequest(key, value, content_type, context):
             header = encode_context_header(context) if context else ""
-            return operations.put(nodes, key, value, header, False, False, content_type, None)
+            return operations.put(failover, key, value, header, False, False, content_type, None)
         case DeleteRequest(key, context):
-            return operations.delete(nodes, key, encode_context_header(context), False, None)
+            return operations.delete(failover, key, encode_context_header(context), False, None)
         case UpdateRequest(key, CounterAdd(amount)):
-            return operations.update(nodes, key, "counter", {"add": amount}, None)
+            return operations.update(failover, key, "counter", {"add": amount}, None)
         case UpdateRequest(key, SetAdd(elements)):
-            return operations.update(nodes, key, "set", {"add": elements}, None)
+            return operations.update(failover, key, "set", {"add": elements}, None)
         case UpdateRequest(key, SetRemove(elements)):
-            return operations.update(nodes, key, "set", {"remove": elements}, None)
+            return operations.update(failover, key, "set", {"remove": elements}, None)
         case _:
             raise AssertionError(f"no simulated client sends {request}")

@@ -86,8 +86,8 @@ class QuizClients(KeyClients):
     def start(self) -> None:
         if self._every_us:
             self._world.after(self._every_us, self._tick)
-        self._world.after(COUNT_US, self._emit_totals)
-        self._world.after(AUDIT_US, self._audit_periodically)
+        self._world.after(COUNT_US, self._emit_workload_totals)
+        self._world.after(AUDIT_US, self._run_lost_write_checks)
         for number in range(1, self._rooms + 1):
             self._world.after(number * 50 * MS, lambda n=number: self._open_room(f"room-{n}", n))
 
@@ -170,8 +170,8 @@ class QuizClients(KeyClients):
         """
         return REFUSED_PAUSE_US if operation.refused else 0
 
-    def _emit_totals(self) -> None:
-        self._world.after(COUNT_US, self._emit_totals)
+    def _emit_workload_totals(self) -> None:
+        self._world.after(COUNT_US, self._emit_workload_totals)
         self._world.emit(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
@@ -189,8 +189,8 @@ class QuizClients(KeyClients):
 
     # --- the audit -------------------------------------------------------------------------------
 
-    def _audit_periodically(self) -> None:
-        self._world.after(AUDIT_US, self._audit_periodically)
+    def _run_lost_write_checks(self) -> None:
+        self._world.after(AUDIT_US, self._run_lost_write_checks)
         if self._is_stable():
             self.check_for_lost_writes()
 
@@ -281,25 +281,29 @@ class QuizClients(KeyClients):
         argument = b'{"title": "Question %d"}' % room_number
         self._send_to_room(RoomRequest(room, "open", argument, "quiz"), on_opened)
 
-    def _send_player_message(self, room: str, sequence: int) -> None:
+    def _send_player_message(self, room: str, message_number: int) -> None:
         """Send the next player message to a room. The players first join one by one, and then cheer
         and request the scores.
         """
 
         def on_reply(_response: Response | None) -> None:
-            self._world.after(ROOM_EVERY_US, lambda: self._send_player_message(room, sequence + 1))
+            self._world.after(
+                ROOM_EVERY_US, lambda: self._send_player_message(room, message_number + 1)
+            )
 
-        player = sequence % 24 + 1
+        player = message_number % 24 + 1
         message = b'{"join": {"player": "player %d"}}' % player
-        if sequence > 24:
+        if message_number > 24:
             message = b'{"scores": {}}'
-        if sequence > 24 and sequence % 3 == 0:
+        if message_number > 24 and message_number % 3 == 0:
             request = RoomRequest(room, "cast", b'{"cheer": {"player": "player %d"}}' % player)
         else:
             request = RoomRequest(room, "call", message, again=True)
         self._send_to_room(request, on_reply)
 
-    def _send_to_room(self, request: RoomRequest, then: Callable[[Response | None], None]) -> None:
+    def _send_to_room(
+        self, request: RoomRequest, on_response: Callable[[Response | None], None]
+    ) -> None:
         name = self._rng.choice(self.names)
         finished = False
 
@@ -307,7 +311,7 @@ class QuizClients(KeyClients):
             nonlocal finished
             if not finished:
                 finished = True
-                then(response)
+                on_response(response)
 
         self._world.after(2 * CLIENT_TIMEOUT_US, lambda: respond_once(None))
         self._world.ask(name, request, respond_once)

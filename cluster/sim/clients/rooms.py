@@ -128,8 +128,10 @@ class RoomClients(Clients[RoomOperation]):
         rng = self._world.random.stream(f"rooms/{name}")
         self.nodes.after(rng.randrange(SECOND), lambda: first_action(rng))
 
-    def _schedule_action(self, rng: Random, speedup: int, action: Callable[[Random], None]) -> None:
-        think = int(rng.expovariate(1) * self._workload.think_us) // speedup
+    def _schedule_action(
+        self, rng: Random, rate_multiplier: int, action: Callable[[Random], None]
+    ) -> None:
+        think = int(rng.expovariate(1) * self._workload.think_us) // rate_multiplier
         self.nodes.after(think + 1, lambda: action(rng))
 
     def _start_operation(
@@ -190,7 +192,7 @@ class RoomClients(Clients[RoomOperation]):
             self._pose_question(name, room.name, rng, on_done)
 
     def _open_room(
-        self, host: str, room: SimulatedRoom, rng: Random, on_done: DoneCallback
+        self, quiz_host: str, room: SimulatedRoom, rng: Random, on_done: DoneCallback
     ) -> None:
         def on_opened(op: RoomOperation) -> None:
             if op.outcome == "ok":
@@ -200,9 +202,9 @@ class RoomClients(Clients[RoomOperation]):
             on_done(op)
 
         request = RoomRequest(room.name, "open", b"{}", "quiz", room.keep)
-        self._start_operation(host, "open", request, rng, on_opened, idempotent=True)
+        self._start_operation(quiz_host, "open", request, rng, on_opened, idempotent=True)
 
-    def _pose_question(self, host: str, room: str, rng: Random, on_done: DoneCallback) -> None:
+    def _pose_question(self, quiz_host: str, room: str, rng: Random, on_done: DoneCallback) -> None:
         number = self._latest_question.get(room, 0) + 1
         self._latest_question[room] = number
         question: dict[str, Any] = {
@@ -215,7 +217,9 @@ class RoomClients(Clients[RoomOperation]):
         if rng.random() < 1 / 2:
             question["closes_ms"] = rng.randint(200, 20_000)
         request = build_room_call(room, {"ask": question}, idempotent=True)
-        self._start_operation(host, "ask", request, rng, on_done, idempotent=True, question=number)
+        self._start_operation(
+            quiz_host, "ask", request, rng, on_done, idempotent=True, question=number
+        )
 
     # --- players --------------------------------------------------------------------------------
 

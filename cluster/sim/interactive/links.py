@@ -52,7 +52,7 @@ _NOT_SIMULATED: Final = ("compat", "compiled", "experiments", "lab", "runtime")
 """The packages of `cluster` that can't affect a simulation."""
 
 
-class LinkError(Exception):
+class ReplayLinkError(Exception):
     """A link is malformed, or exceeds a limit."""
 
 
@@ -86,7 +86,7 @@ def replay_notice_text(link: ReplayLink, fingerprint: str) -> str:
 
 
 def format_link(link: ReplayLink) -> str:
-    """Return the URL fragment for a link, without `#`. Raise `LinkError` if it exceeds a limit."""
+    """Return the URL fragment for a link, without `#`. Raise `ReplayLinkError` if it exceeds a limit."""
     defaults = asdict(DEFAULT_SETUP) | {"seed": None}
     parts = [(name, value) for name, value in asdict(link.setup).items() if value != defaults[name]]
     parts += [("do", f"{_format_time(at)} {_format_action(action)}") for at, action in link.actions]
@@ -99,39 +99,41 @@ def format_link(link: ReplayLink) -> str:
 
 
 def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLink:
-    """Parse a URL, or only its fragment with the `#`. Raise `LinkError` if it is invalid.
+    """Parse a URL, or only its fragment with the `#`. Raise `ReplayLinkError` if it is invalid.
 
     `valid_tabs` has the names of the dashboard's tabs. If it is None, any name is accepted.
     """
     if len(text) > CHARACTERS_MAX:
-        raise LinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
+        raise ReplayLinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
     if "#" not in text:
-        raise LinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
+        raise ReplayLinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
     parts = parse_qsl(text.partition("#")[2], keep_blank_values=True)
     # The dashboard's prompt has the same rule, because it could not show such a key.
     if not all((name + value).isprintable() for name, value in parts):
-        raise LinkError("a link cannot contain control characters or invisible characters")
-    actions = _parse_actions([value for name, value in parts if name == "do"])
+        raise ReplayLinkError("a link cannot contain control characters or invisible characters")
+    actions = _parse_timed_actions([value for name, value in parts if name == "do"])
     named = {name: value for name, value in parts if name != "do"}
     if len(named) + len(actions) < len(parts):
-        raise LinkError("only `do` can appear more than once in a link")
+        raise ReplayLinkError("only `do` can appear more than once in a link")
     if "lesson" in named and len(parts) > 1:
-        raise LinkError("a link to a lesson cannot have other parts")
+        raise ReplayLinkError("a link to a lesson cannot have other parts")
     shown_from = _parse_time(named.pop("at")) if "at" in named else ReplayLink().shown_from
     fingerprint, tab, lesson = (named.pop(name, "") for name in ("sim", "tab", "lesson"))
     if tab and valid_tabs is not None and tab.lower() not in valid_tabs:
-        raise LinkError(f"there is no tab {tab[:40]!r} (the tabs are {', '.join(valid_tabs)})")
+        raise ReplayLinkError(
+            f"there is no tab {tab[:40]!r} (the tabs are {', '.join(valid_tabs)})"
+        )
     if not re.fullmatch(r"([1-9][0-9]{0,2})?", lesson):
-        raise LinkError(f"{lesson[:40]!r} is not the number of a lesson")
+        raise ReplayLinkError(f"{lesson[:40]!r} is not the number of a lesson")
     setup = _parse_setup(named)
     added = sum(isinstance(act, ManualFault) and act.verb == "add" for _, act in actions)
     if setup.nodes + added > NODES_MAX:
-        raise LinkError(f"a link can have at most {NODES_MAX} nodes")
+        raise ReplayLinkError(f"a link can have at most {NODES_MAX} nodes")
     if setup.faults == "calm":  # Other schedules can add nodes.
         names = node_names(setup.nodes + added)
         for _, action in actions:
             if isinstance(action, ManualRequest) and action.node not in names:
-                raise LinkError(f"there is no node {action.node!r}")
+                raise ReplayLinkError(f"there is no node {action.node!r}")
     return ReplayLink(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
 
 
@@ -139,15 +141,15 @@ def _parse_setup(url_params: dict[str, str]) -> Setup:
     values, types = asdict(DEFAULT_SETUP), {field.name: field.type for field in fields(Setup)}
     for name, text in url_params.items():
         if name not in types:
-            raise LinkError(f"a link has no setting named {name[:40]!r}")
+            raise ReplayLinkError(f"a link has no setting named {name[:40]!r}")
         try:
             value = values[name] = msgspec.convert(text, types[name], strict=False)
         except msgspec.ValidationError:
-            raise LinkError(f"{text[:40]!r} is not a valid value for {name}") from None
+            raise ReplayLinkError(f"{text[:40]!r} is not a valid value for {name}") from None
         if isinstance(value, int | float):
             least, most = RANGES[name]
             if not least <= value <= most or value != int(value):
-                raise LinkError(f"{name} must be a whole number from {least} to {most:,}")
+                raise ReplayLinkError(f"{name} must be a whole number from {least} to {most:,}")
     return Setup(**values)
 
 
@@ -159,13 +161,13 @@ def _parse_time(text: str) -> TimeUs:
     is_number = re.fullmatch(r"[0-9]{1,6}(\.[0-9]{1,6})?", text)
     if not is_number or (since_start := round(float(text) * SECOND)) > TIME_MAX_US:
         limit = TIME_MAX_US // SECOND
-        raise LinkError(f"a time in a link must be 0 to {limit:,} seconds, not {text[:40]!r}")
+        raise ReplayLinkError(f"a time in a link must be 0 to {limit:,} seconds, not {text[:40]!r}")
     return START + since_start
 
 
-def _parse_actions(texts: list[str]) -> tuple[tuple[int, UserAction], ...]:
+def _parse_timed_actions(texts: list[str]) -> tuple[tuple[int, UserAction], ...]:
     if len(texts) > ACTIONS_MAX:
-        raise LinkError(f"a link can have at most {ACTIONS_MAX} actions")
+        raise ReplayLinkError(f"a link can have at most {ACTIONS_MAX} actions")
     actions: list[tuple[int, UserAction]] = []
     for index, text in enumerate(texts, 1):
         time, _, command = text.partition(" ")
@@ -173,7 +175,7 @@ def _parse_actions(texts: list[str]) -> tuple[tuple[int, UserAction], ...]:
             # A negative number can't collide with a request that the user sends later.
             actions.append((_parse_time(time), _parse_action(command, -index)))
         except ValueError:
-            raise LinkError(f"{command[:40]!r} is not a valid action") from None
+            raise ReplayLinkError(f"{command[:40]!r} is not a valid action") from None
     return tuple(sorted(actions, key=lambda timed: timed[0]))
 
 

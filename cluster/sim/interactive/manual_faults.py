@@ -85,7 +85,7 @@ class ManualFaults:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if is_split:
                     return self._cut_links(verb, names, one_way=ONE_WAY in words)
-                return self._apply_to_node(verb, action.subject)
+                return self._apply_node_fault(verb, action.subject)
 
     def _set_packet_loss(self, percent: int) -> ActionSummary:
         if not 0 <= percent <= LOST_PERCENT_MAX:
@@ -117,9 +117,9 @@ class ManualFaults:
         return f"delayed the packets from {name} by {delay_ms:,} ms"
 
     def _cut_links(
-        self, verb: FaultCommand, names: tuple[str, ...], *, one_way: bool
+        self, command: FaultCommand, names: tuple[str, ...], *, one_way: bool
     ) -> ActionSummary:
-        if verb == "cut":
+        if command == "cut":
             if len(set(names)) != 2:
                 raise FaultRefusedError(
                     "specify two different nodes to cut the link between them", "invalid-link"
@@ -131,37 +131,37 @@ class ManualFaults:
         self._inject("partition", *names)
         return f"partitioned {' '.join(names)} from the other nodes"
 
-    def _apply_to_node(self, verb: FaultCommand, name: str) -> ActionSummary:
+    def _apply_node_fault(self, command: FaultCommand, name: str) -> ActionSummary:
         host = self._world.host(name)
-        if verb == "start":
+        if command == "start":
             if host.node is not None:
                 raise FaultRefusedError(f"{name} is already running", "already-running")
             self._try_heal_faults(HELD_DOWN, name)
             return f"restarted {name}"
-        if verb == "isolate":
+        if command == "isolate":
             if self._try_heal_faults({"isolate"}, name):
                 return f"healed the links of {name}"
             self._inject("isolate", name)
             return f"cut the links of {name}"
-        if verb == "wipe":
+        if command == "wipe":
             self._inject("wipe", name)
             return f"wiped the disk of {name}"
-        if verb not in NEEDS_A_PROCESS:
-            fault = BY_ORDER[verb]
+        if command not in NEEDS_A_PROCESS:
+            fault = BY_ORDER[command]
             self._inject(cast("LastingFault", fault.kind), name)
             return f'injected the fault "{fault.kind}" into {name}'
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
-        if verb == "drain":
+        if command == "drain":
             # The node reports the progress of the drain in facts, so the response isn't needed.
             self._world.ask(name, DrainCommand(on=True), lambda _response: None)
             return f"started moving the partitions of {name} to other nodes"
-        if verb == "kill" or verb == "leave":
-            self._inject(verb, name)
-            return f"killed {name}" if verb == "kill" else f"asked {name} to leave the cluster"
+        if command == "kill" or command == "leave":
+            self._inject(command, name)
+            return f"killed {name}" if command == "kill" else f"asked {name} to leave the cluster"
         if self._try_heal_faults({"pause"}, name):
             return f"resumed {name}"
-        if verb == "resume":
+        if command == "resume":
             raise FaultRefusedError(f"{name} is not paused", "not-paused")
         self._inject("pause", name)
         return f"paused {name}"

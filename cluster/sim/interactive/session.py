@@ -70,7 +70,7 @@ from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
-from cluster.sim.stepping.undo import Checkpoints
+from cluster.sim.stepping.undo import UndoCheckpoints
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.steps import StepCommand
@@ -119,7 +119,7 @@ class InteractiveSim:
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
         self.stepper = Stepper(self.world)
-        self._checkpoints = Checkpoints()
+        self._checkpoints = UndoCheckpoints()
         self.requests = ManualRequests(self.world, self.stepper)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
         self.players = QuizClients(
@@ -274,17 +274,17 @@ class InteractiveSim:
         watched = tuple(NodeId(name) for name in self.watched)
         self.world.emit(WatchSampled(len(running), watched, len(views), largest))
 
-    def _in_simulated_time(self, fact: Fact) -> Fact:
+    def _correct_clock_skew(self, fact: Fact) -> Fact:
         """Correct the times of a node whose clock is skewed, as a dashboard does for a real node."""
         return to_local_time([fact], fact.at - self.world.now)[0]
 
     def _on_fact(self, fact: Fact) -> None:
-        fact = self._in_simulated_time(fact)
+        fact = self._correct_clock_skew(fact)
         payload = fact.payload
         if self.requests.is_caused_by_request(fact):
             self.facts.append(fact)
             return
-        if self._sampled_nodes is not None and self._should_omit(fact):
+        if self._sampled_nodes is not None and self._should_omit_from_output(fact):
             return
         if isinstance(payload, MessageSent | MessageReceived):
             if payload.number % self._sample_every == 0:
@@ -296,7 +296,7 @@ class InteractiveSim:
                 return
             self.world.after(0, lambda: self._request_snapshot(payload.subject))
 
-    def _should_omit(self, fact: Fact) -> bool:
+    def _should_omit_from_output(self, fact: Fact) -> bool:
         """Return whether to leave an event out of the simulation's output. Only a sample of the
         nodes is reported, so events about other nodes are omitted. Redundant events are omitted
         too.
@@ -325,7 +325,7 @@ class InteractiveSim:
 
         def on_snapshot(response: Response | None) -> None:
             if isinstance(response, Fact):
-                self.facts.append(self._in_simulated_time(response))
+                self.facts.append(self._correct_clock_skew(response))
 
         if self.world.host(name).running:
             self.world.ask(name, SnapshotQuery(), on_snapshot)

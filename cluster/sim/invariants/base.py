@@ -21,7 +21,7 @@ from cluster.facts import (
     Fact,
 )
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.sim.clients.keys import KeyClients, KeyLog, KeyOperation
+from cluster.sim.clients.keys import KeyClients, KeyOperation, KeyOperationLog
 from cluster.sim.faults import TimedFault
 from cluster.sim.simulator import Host, World
 from cluster.values.members import NodeId
@@ -118,7 +118,7 @@ class InvariantContext(Struct, frozen=True):
     """The simulation state that invariants inspect."""
 
     world: World
-    log: KeyLog
+    log: KeyOperationLog
     faults: Injected
     write_quorum: int
     failure_free: bool = False
@@ -126,15 +126,15 @@ class InvariantContext(Struct, frozen=True):
     only_kills: bool = False
     bounds: SimConfig = SIM
 
-    def lost_replicas(self, op: KeyOperation) -> list[NodeId]:
+    def replicas_that_lost_write(self, op: KeyOperation) -> list[NodeId]:
         """Return the replicas that acknowledged a write and have since lost it to a disk fault."""
         return [n for n in op.acked_by if self.faults.lost_since(n, op.invoked, op.key.encode())]
 
-    def may_be_lost(self, op: KeyOperation) -> bool:
+    def is_write_loss_allowed(self, op: KeyOperation) -> bool:
         """Return whether it is acceptable for this write to be lost. That is the case if injected
         faults destroyed at least as many of its replicas as the write quorum.
         """
-        return len(self.lost_replicas(op)) >= self.write_quorum
+        return len(self.replicas_that_lost_write(op)) >= self.write_quorum
 
 
 class Invariant:

@@ -48,7 +48,7 @@ class SafeDeletionInvariant(Invariant):
             return
         self.checked += 1
         others = [name for name in self.world.hosts if name != host.name]
-        if any(self._has_versions(name, drop, stored.versions) for name in others):
+        if any(self._stores_or_lost_versions(name, drop, stored.versions) for name in others):
             return
         raise InvariantBrokenError(
             "deletion",
@@ -57,7 +57,7 @@ class SafeDeletionInvariant(Invariant):
             "last-copy-dropped",
         )
 
-    def _has_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
+    def _stores_or_lost_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
         """Return whether a node's disk stores the given versions of a key. Also return True if the
         node has lost data to a fault, because it might have stored them before that.
         """
@@ -93,11 +93,11 @@ class UniqueDotInvariant(Invariant):
                     self._check_unique(host, write.key, known, sibling)
 
     def _check_unique(
-        self, host: Host, key: bytes, known: dict[Dot, Sibling], sibling: Sibling
+        self, host: Host, key: bytes, siblings_by_dot: dict[Dot, Sibling], sibling: Sibling
     ) -> None:
         self.checked += 1
         dot = (sibling.actor, sibling.counter)
-        before = known.setdefault(dot, sibling)
+        before = siblings_by_dot.setdefault(dot, sibling)
         if before is not sibling and before != sibling:
             a, b = _describe_sibling(before), _describe_sibling(sibling)
             raise InvariantBrokenError(
@@ -136,7 +136,7 @@ class HistoryInvariant(Invariant):
         self.checked += measures.acknowledged + measures.reads
         for loss in measures.lost:
             op = log.operations[loss.write.number]
-            if not self.context.may_be_lost(op):
+            if not self.context.is_write_loss_allowed(op):
                 raise InvariantBrokenError(
                     "judged",
                     f"acknowledged write {op.number} of {op.key} was lost: none of the "
@@ -172,7 +172,7 @@ class WriteSurvivalInvariant(Invariant):
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         changes = self.log.changes.get(key, [])
         present = {decode_value(s.value) for s in versions.siblings if s.value is not None}
-        superseded = _superseded_write_numbers(changes)
+        superseded = _superseded_write_op_ids(changes)
         for op in changes:
             if op.outcome != "ok":
                 continue
@@ -182,8 +182,8 @@ class WriteSurvivalInvariant(Invariant):
             self._check_no_resurrection(op, versions, location)
 
     def _report_lost_write(self, op: KeyOperation, location: str) -> None:
-        lost = self.context.lost_replicas(op)
-        if self.context.may_be_lost(op):
+        lost = self.context.replicas_that_lost_write(op)
+        if self.context.is_write_loss_allowed(op):
             self.excused += 1
             return
         disks = f"it was persisted by {' '.join(op.acked_by)}"
@@ -208,7 +208,7 @@ class WriteSurvivalInvariant(Invariant):
                 )
 
 
-def _superseded_write_numbers(changes: list[KeyOperation]) -> set[int]:
+def _superseded_write_op_ids(changes: list[KeyOperation]) -> set[int]:
     """Return the operation numbers of the writes that might have been overwritten. A write counts
     if a later write or delete had seen it, either directly or through a chain of other writes.
     """
@@ -243,7 +243,7 @@ class NoDuplicateWriteInvariant(Invariant):
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         seen = response.versions.context
         for write, change in self._find_superseded_writes(op.key, response.versions):
-            lost = self.context.lost_replicas(write)
+            lost = self.context.replicas_that_lost_write(write)
             holders = set(write.acked_by).intersection(response.replicas).difference(lost)
             has_both = bool(holders) and context_covers(seen, change.acked_context or {})
             if has_both and write.ended < change.invoked and _supersedes_write(change, write):
@@ -251,7 +251,9 @@ class NoDuplicateWriteInvariant(Invariant):
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         for write, change in self._find_superseded_writes(key, versions):
-            if self.context.may_be_lost(write) or self.context.may_be_lost(change):
+            if self.context.is_write_loss_allowed(write) or self.context.is_write_loss_allowed(
+                change
+            ):
                 continue
             # The receipt of an unacknowledged attempt might have been on a single disk.
             lost_since = self.context.faults.lost_since
@@ -277,11 +279,13 @@ class NoDuplicateWriteInvariant(Invariant):
             if change.outcome == "ok" and write.number in change.dependencies
         ]
 
-    def _raise_violation(self, write: KeyOperation, change: KeyOperation, location: str) -> None:
+    def _raise_violation(
+        self, write: KeyOperation, superseding_op: KeyOperation, location: str
+    ) -> None:
         raise InvariantBrokenError(
             self.name,
-            f"{location} shows {write.value} in {write.key}, although the acknowledged {change.kind} "
-            f"{change.number} had read that value; write {write.number} took effect twice",
+            f"{location} shows {write.value} in {write.key}, although the acknowledged {superseding_op.kind} "
+            f"{superseding_op.number} had read that value; write {write.number} took effect twice",
             "write-repeated",
         )
 

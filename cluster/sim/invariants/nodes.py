@@ -109,7 +109,7 @@ class FactConsistencyInvariant(Invariant):
         self.checked += 1
         payload = fact.payload
         if type(payload) is not NodeStarted:
-            self._check_sequence(fact)
+            self._check_sequence_number(fact)
         if type(payload) not in self.kinds:  # Fast path for most facts.
             return
         match payload:
@@ -124,7 +124,7 @@ class FactConsistencyInvariant(Invariant):
             case _:
                 pass
 
-    def _check_sequence(self, fact: Fact) -> None:
+    def _check_sequence_number(self, fact: Fact) -> None:
         boot = (fact.node, fact.epoch)
         expected = self._seqs.get(boot, 0) + 1
         self._seqs[boot] = fact.seq
@@ -245,12 +245,12 @@ class IncidentInvariant(Invariant):
         ):
             for at, kill in self.context.faults.clean_kills(bounds.settled_before_us, within):
                 if bool(kill.amount) == silent:
-                    self.check_detection(kill.subject, at, within)
+                    self.check_crash_detected(kill.subject, at, within)
 
     def check_counts(self) -> dict[str, int]:
         return {"crashes": self.checked, "incidents": len(self.incident_log.incidents)}
 
-    def check_detection(self, node: str, killed_at: TimeUs, within_us: int) -> None:
+    def check_crash_detected(self, node: str, killed_at: TimeUs, within_us: int) -> None:
         """Check that every live node marked `node` as dead within `within_us` of its crash."""
         incidents = [
             i for i in self.incident_log.incidents if i.subject == node and i.began == killed_at

@@ -145,10 +145,10 @@ class NotFoundInvariant(Invariant):
             if (
                 change.outcome != "ok"
                 or change.ended >= op.invoked
-                or self.context.may_be_lost(change)
+                or self.context.is_write_loss_allowed(change)
             ):
                 continue
-            lost = self.context.lost_replicas(change)
+            lost = self.context.replicas_that_lost_write(change)
             durable_owners = [n for n in change.acked_by if n in holders and n not in lost]
             if self.context.failure_free or len(durable_owners) >= self.context.write_quorum:
                 raise InvariantBrokenError(

@@ -35,7 +35,7 @@ ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEsca
 """The fact types that affect the token checks."""
 
 
-class PreRequestSnapshot(Struct, frozen=True):
+class TokenBeforeRequest(Struct, frozen=True):
     """A snapshot of a node, taken just before a request to a room. It identifies the node's current
     process, and the highest fencing token that the process has returned for that room.
     """
@@ -153,16 +153,16 @@ class FencingTokenInvariant:
 
     # --- responses ------------------------------------------------------------------------------
 
-    def asks(self, node: str, room: str) -> PreRequestSnapshot:
+    def asks(self, node: str, room: str) -> TokenBeforeRequest:
         """Return the highest fencing token that a node has returned for a room so far. This method
         is called before each request.
         """
         host = self._world.host(node)
         boot = (host.name, host.boots)
-        return PreRequestSnapshot(boot, self._highest_token.get((boot, room), NO_TOKEN))
+        return TokenBeforeRequest(boot, self._highest_token.get((boot, room), NO_TOKEN))
 
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None:
-        assert isinstance(asked, PreRequestSnapshot)
+        assert isinstance(asked, TokenBeforeRequest)
         if op.key in self.closing:
             return
         self.checked += 1
@@ -427,7 +427,7 @@ class ScoreInvariant:
 
     def _allowed_answer_count(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
         """Return the minimum and maximum number of times that the room may have counted an answer."""
-        sure = room.must_keep_updates and op.outcome == "ok" and op.counted
+        sure = room.must_keep_acked_updates and op.outcome == "ok" and op.counted
         tries = self._processes.get(room.name, 0) if op.repeatable else 1
         if op.outcome == "ok" and not op.counted:
             # This attempt arrived after the question closed. An earlier attempt may have been
@@ -438,7 +438,7 @@ class ScoreInvariant:
         return AllowedRange(int(sure), max(tries, 1))
 
     def _check_player_count(self, room: SimulatedRoom, location: str, state: QuizState) -> None:
-        if not room.must_keep_updates:
+        if not room.must_keep_acked_updates:
             return
         acknowledged_players = {
             op.sender

@@ -72,7 +72,9 @@ class CrdtValueInvariant(Invariant):
         if not changes:
             return
         self.checked += 1
-        certain = [op for op in changes if op.outcome == "ok" and not self._may_be_lost(op)]
+        certain = [
+            op for op in changes if op.outcome == "ok" and not self._is_update_loss_allowed(op)
+        ]
         certain_numbers = {op.number for op in certain}
         unknown = [op for op in changes if op.may_have_applied and op.number not in certain_numbers]
         if changes[0].kind == "count":
@@ -86,8 +88,8 @@ class CrdtValueInvariant(Invariant):
             self._check_not_rejected(self.log.operations[number], seen_at)
         self._check_set_membership(present, changes, certain_numbers, location)
 
-    def _may_be_lost(self, op: KeyOperation) -> bool:
-        excused = self.context.may_be_lost(op)
+    def _is_update_loss_allowed(self, op: KeyOperation) -> bool:
+        excused = self.context.is_write_loss_allowed(op)
         self.excused += excused
         return excused
 
@@ -97,22 +99,22 @@ class CrdtValueInvariant(Invariant):
         self,
         key: str,
         total: int,
-        maybe_applied: list[KeyOperation],
-        applied: list[KeyOperation],
+        possible_adds: list[KeyOperation],
+        required_adds: list[KeyOperation],
         location: str,
     ) -> None:
         """Check that a counter's total is within the possible range. The total must include all
-        increments in `applied`, and may include any of those in `maybe_applied`.
+        increments in `required_adds`, and may include any of those in `possible_adds`.
         """
-        known = sum(op.amount for op in applied)
-        low = known + sum(min(op.amount, 0) for op in maybe_applied)
-        high = known + sum(max(op.amount, 0) for op in maybe_applied)
+        known = sum(op.amount for op in required_adds)
+        low = known + sum(min(op.amount, 0) for op in possible_adds)
+        high = known + sum(max(op.amount, 0) for op in possible_adds)
         if not low <= total <= high:
             raise InvariantBrokenError(
                 "exact",
                 f"{location} shows {total} in the counter {key}, but it must be from {low} to "
-                f"{high}: {len(applied)} acknowledged increments total {known}, and "
-                f"{len(maybe_applied)} more have an unknown outcome",
+                f"{high}: {len(required_adds)} acknowledged increments total {known}, and "
+                f"{len(possible_adds)} more have an unknown outcome",
                 "counter-out-of-range",
                 low=low,
                 high=high,
@@ -120,13 +122,15 @@ class CrdtValueInvariant(Invariant):
 
     # --- sets ----------------------------------------------------------------------------------
 
-    def _check_elements_were_added(self, key: str, present: frozenset[str], location: str) -> None:
+    def _check_elements_were_added(
+        self, key: str, read_elements: frozenset[str], location: str
+    ) -> None:
         """Check that a set contains only elements that a client added. An addition with an unknown
         outcome counts too.
         """
         changes = self.log.crdt_updates(key)
         adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.set_elements}
-        for element in sorted(present):
+        for element in sorted(read_elements):
             op = adder_by_element.get(element)
             if op is None:
                 raise InvariantBrokenError(
@@ -148,7 +152,7 @@ class CrdtValueInvariant(Invariant):
 
     def _check_set_membership(
         self,
-        present: frozenset[str],
+        read_elements: frozenset[str],
         changes: list[KeyOperation],
         applied_op_ids: set[int],
         location: str,
@@ -161,7 +165,7 @@ class CrdtValueInvariant(Invariant):
             if op.kind != "add":
                 continue
             for element in op.set_elements:
-                if element in present:
+                if element in read_elements:
                     certain = [r for r in removals.get(element, []) if r.number in applied_op_ids]
                     self._check_not_resurrected(op, element, certain, location)
                 elif op.number in applied_op_ids and not any(
@@ -196,19 +200,19 @@ class CrdtValueInvariant(Invariant):
         return after is None or before is None or context_covers(after, before)
 
 
-def _counter_value(key: str, versions: Versions, location: str) -> int:
-    value = _crdt_value(key, versions, COUNTER, location)
+def _counter_value(key: str, versions: Versions, error_context: str) -> int:
+    value = _crdt_value(key, versions, COUNTER, error_context)
     assert value is None or isinstance(value, int)
     return value or 0
 
 
-def _set_elements(key: str, versions: Versions, location: str) -> frozenset[str]:
-    value = _crdt_value(key, versions, SET, location)
+def _set_elements(key: str, versions: Versions, error_context: str) -> frozenset[str]:
+    value = _crdt_value(key, versions, SET, error_context)
     return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
 
 
 def _crdt_value(
-    key: str, versions: Versions, expected_type: str, location: str
+    key: str, versions: Versions, expected_type: str, error_context: str
 ) -> CrdtJsonValue | None:
     decoded = type_and_value(versions)
     if decoded is None and not any(s.value is not None for s in versions.siblings):
@@ -217,7 +221,7 @@ def _crdt_value(
         kind = "conflicting values" if decoded is None else f"a {decoded[0]}"
         raise InvariantBrokenError(
             "exact",
-            f"{location} shows {kind} in {key}, which was only ever used as a {expected_type}",
+            f"{error_context} shows {kind} in {key}, which was only ever used as a {expected_type}",
             "wrong-type",
         )
     return decoded[1]

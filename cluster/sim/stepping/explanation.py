@@ -9,7 +9,12 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.sim.stepping.contents import join_words
-from cluster.sim.stepping.gate import ClosedConnection, SentMessage, endpoint_label, kind_label
+from cluster.sim.stepping.gate import (
+    ClosedConnection,
+    SentMessage,
+    endpoint_label,
+    message_kind_label,
+)
 
 _SENDS: Final = {
     "ack": "sent an ack", "reply": "sent the reply", "request": "sent the request",
@@ -54,13 +59,15 @@ def _describe_closed_connections(events: StepEvents) -> Iterable[str]:
     for timed_out, how in ((False, "closed"), (True, "timed out")):
         closures = [closure for closure in events.closures if closure.timed_out == timed_out]
         links = {frozenset(closure.nodes): "-".join(closure.nodes) for closure in closures}
-        lost = [f for f in events.ended if f.fate == "lost" and _used_connection(f, closures)]
+        lost = [
+            f for f in events.ended if f.fate == "lost" and _was_on_closed_connection(f, closures)
+        ]
         noticed = join_words(sorted({name for closure in closures for name in closure.noticed_by}))
         if links:
             subject = f"the {join_words([*links.values()])} connection{'s' * (len(links) > 1)}"
             yield f"{subject} {how}{f', which {noticed} noticed' * bool(noticed)}"
             if lost:
-                yield f"{_describe_loss(lost)} with {'them' if len(links) > 1 else 'it'}"
+                yield f"{_describe_lost_messages(lost)} with {'them' if len(links) > 1 else 'it'}"
 
 
 def _describe_dropped_messages(events: StepEvents) -> Iterable[str]:
@@ -68,29 +75,33 @@ def _describe_dropped_messages(events: StepEvents) -> Iterable[str]:
         if flight.ruled:
             yield f"{flight.description} was dropped as you chose"
     followed = (f for f in events.ended if f.fate == "lost" and f.followed)
-    if lost := [flight for flight in followed if not _used_connection(flight, events.closures)]:
+    if lost := [
+        flight for flight in followed if not _was_on_closed_connection(flight, events.closures)
+    ]:
         down = sorted({end for f in lost for end in (f.sender, f.receiver)} & events.down)
         reason = (
             f"{join_words(down)} {'are' if down[1:] else 'is'} down" if down else "a node restarted"
         )
-        yield f"{_describe_loss(lost)} because {reason}"
+        yield f"{_describe_lost_messages(lost)} because {reason}"
 
 
-def _used_connection(flight: SentMessage, closures: list[ClosedConnection]) -> bool:
-    ends = {flight.sender, flight.receiver}
-    return flight.uses_peer_tcp and any(ends == set(closure.nodes) for closure in closures)
+def _was_on_closed_connection(message: SentMessage, closures: list[ClosedConnection]) -> bool:
+    ends = {message.sender, message.receiver}
+    return message.uses_peer_tcp and any(ends == set(closure.nodes) for closure in closures)
 
 
-def _describe_loss(flights: list[SentMessage]) -> str:
-    kinds = Counter(kind_label(f.kind) if f.followed else "background message" for f in flights)
+def _describe_lost_messages(messages: list[SentMessage]) -> str:
+    kinds = Counter(
+        message_kind_label(f.kind) if f.followed else "background message" for f in messages
+    )
     counts = join_words([f"{count} {kind}{'s' * (count > 1)}" for kind, count in kinds.items()])
-    return f"{counts.replace('replys', 'replies')} {'were' if flights[1:] else 'was'} lost"
+    return f"{counts.replace('replys', 'replies')} {'were' if messages[1:] else 'was'} lost"
 
 
 def _describe_node_actions(events: StepEvents) -> Iterable[str]:
     receivers: dict[tuple[str, str], list[str]] = {}
     for flight in events.sent:
-        verb = _SENDS.get(flight.kind, f"sent a {kind_label(flight.kind)}")
+        verb = _SENDS.get(flight.kind, f"sent a {message_kind_label(flight.kind)}")
         receiver = endpoint_label(flight.receiver)
         if owner := getattr(flight.body, "hint_for", ""):
             receiver += f" (a fallback for {owner})"

@@ -23,7 +23,7 @@ from cluster.store.operations import Operation
 from cluster.store.ring import Ring, partition_of
 from cluster.values.members import SUSPECT, NodeId
 from cluster.values.steps import CLIENT, StepReplica, StepTimer
-from cluster.values.versions import EMPTY, Versions, includes_versions, was_ever_written
+from cluster.values.versions import EMPTY, Versions, contains_or_supersedes, was_ever_written
 
 _PROBE_TIMERS = {
     "ping": ("ping timeout", "asks other nodes to ping {target}"),
@@ -110,40 +110,40 @@ class RequestTracker:
         self.calls = [call for call in self.calls if not call.result or call.key in in_flight]
         self.latest, self._pings = self.calls[-1] if self.calls else None, []
 
-    def mark_if_tracked(self, flight: SentMessage) -> None:
+    def track_if_related(self, message: SentMessage) -> None:
         """Mark a new message as followed if it belongs to an operation. The gate has already marked
         the responses to followed messages. The read that precedes a put isn't followed.
         """
-        body, cause, probe = flight.body, self._gate.delivering, self.latest
+        body, cause, probe = message.body, self._gate.delivering, self.latest
         if isinstance(body, Ping):
             if isinstance(probe, Probe) and not probe.started:
-                probe.started = (flight.sender, flight.receiver) == (probe.sender, probe.target)
-                flight.followed = probe.started
-            flight.followed |= cause is not None and cause.followed and cause.kind == "ping-req"
-            if flight.followed:
-                self._pings.append((flight.sender, body))
-        elif flight.kind == "ping-req":
+                probe.started = (message.sender, message.receiver) == (probe.sender, probe.target)
+                message.followed = probe.started
+            message.followed |= cause is not None and cause.followed and cause.kind == "ping-req"
+            if message.followed:
+                self._pings.append((message.sender, body))
+        elif message.kind == "ping-req":
             probes = ((sender, ping.number) for sender, ping in self._pings)
-            flight.followed = (flight.sender, getattr(body, "number", 0)) in probes
-        elif flight.kind == "heartbeat":
-            self._mark_heartbeat_if_tracked(flight)
-        elif flight.kind == "read" or isinstance(getattr(body, "request", None), GetRequest):
-            flight.followed = self._has_open_read(flight.key)
-        elif flight.kind in ("request", "forward", "write", "repair", "hint"):
-            flight.followed = flight.key in self.tracked_keys
-        if flight.followed and self.latest is not None:
-            self.latest.flights.append(flight)
+            message.followed = (message.sender, getattr(body, "number", 0)) in probes
+        elif message.kind == "heartbeat":
+            self._track_read_heartbeat(message)
+        elif message.kind == "read" or isinstance(getattr(body, "request", None), GetRequest):
+            message.followed = self._has_open_read(message.key)
+        elif message.kind in ("request", "forward", "write", "repair", "hint"):
+            message.followed = message.key in self.tracked_keys
+        if message.followed and self.latest is not None:
+            self.latest.flights.append(message)
 
-    def _mark_heartbeat_if_tracked(self, flight: SentMessage) -> None:
+    def _track_read_heartbeat(self, message: SentMessage) -> None:
         """Follow the heartbeats with which a majority's master confirms a read."""
         if self._world.config.architecture.kind != "majority":
             return
         for host, op in self._open_operations():
-            if host.name == flight.sender and isinstance(op.request, GetRequest):
-                ahead = self._gate.blocking_message(flight)
-                flight.key = op.request.key
+            if host.name == message.sender and isinstance(op.request, GetRequest):
+                ahead = self._gate.first_message_ahead_of(message)
+                message.key = op.request.key
                 repeats = ahead is not None and ahead.followed and ahead.kind == "heartbeat"
-                flight.followed |= self._has_open_read(flight.key) and not repeats
+                message.followed |= self._has_open_read(message.key) and not repeats
 
     def _has_open_read(self, key: bytes) -> bool:
         return any(call.reads and call.key == key and not call.result for call in self.calls)
@@ -181,7 +181,11 @@ class RequestTracker:
                     (host.clock.to_sim_us(at, now), node, f"{name} on {node}", f"{node} {action}")
                 )
         for f in self._gate.waiting_messages():
-            if f.fate == "held" and f.uses_peer_tcp and self._gate.blocking_message(f) is None:
+            if (
+                f.fate == "held"
+                and f.uses_peer_tcp
+                and self._gate.first_message_ahead_of(f) is None
+            ):
                 link, at = f"{f.sender}-{f.receiver}", f.arrived_at + RESPONSE_TIMEOUT_US
                 effect = f"the {link} connection closes, and all messages on it are lost"
                 due.append((at, f.sender, f"TCP timeout on {link}", effect))
@@ -250,7 +254,7 @@ class RequestTracker:
             missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:
                 continue
-            if self._reads_past_quorum(op):
+            if self._queries_extra_replicas(op):
                 return "has found no value, and waits for the other nodes"
             if missing > 0:
                 return (
@@ -262,11 +266,13 @@ class RequestTracker:
                 progress = f"waits for a response from {nodes}"
         return progress
 
-    def nodes_reading_past_quorum(self) -> set[str]:
+    def nodes_querying_extra_replicas(self) -> set[str]:
         """Return the nodes whose read asks more than R nodes, because it has found no value."""
-        return {host.name for host, op in self._open_operations() if self._reads_past_quorum(op)}
+        return {
+            host.name for host, op in self._open_operations() if self._queries_extra_replicas(op)
+        }
 
-    def _reads_past_quorum(self, op: Operation) -> bool:
+    def _queries_extra_replicas(self, op: Operation) -> bool:
         asks_all = op.values and op.pending and not op.candidates and not op.answered
         exceeds_quorum = len(op.values) + len(op.pending) > op.w
         reads = isinstance(op.request, GetRequest)
@@ -326,7 +332,7 @@ class RequestTracker:
     def _nodes(self) -> list[Node]:
         return [host.node for host in self._world.hosts.values() if host.node is not None]
 
-    def remember_ring(self) -> None:
+    def cache_ring(self) -> None:
         """Keep the ring, so that the replicas stay known if the next step kills the last node."""
         self._last_ring = self._ring()
 
@@ -364,11 +370,13 @@ class RequestTracker:
             note = ", ".join(filter(None, notes))
             yield StepReplica(name, display_values(versions), versions.context, newest, note)
 
-    def _is_newest(self, versions: Versions, stored: dict[str, Versions]) -> bool:
+    def _is_newest(self, versions: Versions, versions_by_node: dict[str, Versions]) -> bool:
         """Return whether a replica is at least as new as all stored ones."""
         if self._world.config.architecture.kind in ("failover", "majority"):
-            return all(write_stamp_of(versions) >= write_stamp_of(v) for v in stored.values())
-        return all(includes_versions(versions, other) for other in stored.values())
+            return all(
+                write_stamp_of(versions) >= write_stamp_of(v) for v in versions_by_node.values()
+            )
+        return all(contains_or_supersedes(versions, other) for other in versions_by_node.values())
 
 
 def _operation_name(is_read: bool) -> str:

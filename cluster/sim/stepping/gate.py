@@ -19,7 +19,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.effects import Response
-from cluster.inputs import LinkClosed, Received, Request
+from cluster.inputs import LinkClosed, PacketReceived, Request
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Action, Host, ResponseCallback, World
 from cluster.sim.stepping.contents import message_key, message_kind, summarize_message
@@ -76,7 +76,7 @@ class SentMessage(Struct, eq=False):
 
     @property
     def description(self) -> str:
-        return f"the {kind_label(self.kind)} from {endpoint_label(self.sender)} to {endpoint_label(self.receiver)}"
+        return f"the {message_kind_label(self.kind)} from {endpoint_label(self.sender)} to {endpoint_label(self.receiver)}"
 
     @property
     def uses_peer_tcp(self) -> bool:
@@ -96,7 +96,7 @@ class SentMessage(Struct, eq=False):
         )
 
 
-def kind_label(kind: str) -> str:
+def message_kind_label(kind: str) -> str:
     """Return a kind of message as it appears in a sentence."""
     return {"forward": "forwarded request", "other": "message", ANY: "message"}.get(kind, kind)
 
@@ -147,7 +147,7 @@ class MessageGate:
         self.discard_undeliverable()
         found = self.waiting_messages(command)[command.nth - 1 :]
         if command == StepCommand("deliver"):  # Prefer a message that the user hasn't held back.
-            found.sort(key=lambda f: (self.blocking_message(f) is not None, f.fate == "held"))
+            found.sort(key=lambda f: (self.first_message_ahead_of(f) is not None, f.fate == "held"))
         flight = next((f for f in found if verb != "hold" or f.fate != "held"), None)
         if flight is None:
             return self._defer_command(command)
@@ -159,7 +159,7 @@ class MessageGate:
         if verb == "drop":
             self._drop(flight)
             return f"dropped {flight.description}"
-        if (blocker := self.blocking_message(flight)) is not None:
+        if (blocker := self.first_message_ahead_of(flight)) is not None:
             raise StepRefusedError(f"TCP delivers in order, so deliver {blocker.description} first")
         self._deliver(flight)
         self.deliver_unblocked()
@@ -180,7 +180,7 @@ class MessageGate:
                 raise StepRefusedError(f"only the client {verb} a {own}")
 
     def _defer_command(self, command: StepCommand) -> ActionSummary:
-        wanted = f"{kind_label(command.kind)} from {endpoint_label(command.sender)} to {endpoint_label(command.receiver)}"
+        wanted = f"{message_kind_label(command.kind)} from {endpoint_label(command.sender)} to {endpoint_label(command.receiver)}"
         wanted += f" for the key {command.key}" if command.key else ""
         if command.verb == "deliver" or command.nth > 1:
             raise StepRefusedError(
@@ -196,13 +196,13 @@ class MessageGate:
         arrived = (flight for flight in self.flights if flight.fate != "sent")
         return [flight for flight in arrived if command is None or flight.matches(command)]
 
-    def blocking_message(self, flight: SentMessage) -> SentMessage | None:
-        """Return the first message that is ahead of `flight` on its TCP connection, if any."""
-        if not flight.uses_peer_tcp:
+    def first_message_ahead_of(self, message: SentMessage) -> SentMessage | None:
+        """Return the first message that is ahead of `message` on its TCP connection, if any."""
+        if not message.uses_peer_tcp:
             return None
-        stream = flight.stream_key
+        stream = message.stream_key
         first = next(f for f in self.flights if f.tcp and f.stream_key == stream)
-        return None if first is flight else first
+        return None if first is message else first
 
     def deliver_unblocked(self) -> None:
         """Deliver the waiting messages that nothing stops any longer."""
@@ -252,7 +252,9 @@ class MessageGate:
         self._register_arrival(flight)()
         return flight
 
-    def _track_packet(self, target: Host, boot_id: int, event: Received, datagram: bool) -> Action:
+    def _track_packet(
+        self, target: Host, boot_id: int, event: PacketReceived, datagram: bool
+    ) -> Action:
         sender, body = event.packet.sender, event.packet.body
         hand_over = partial(self.world.receive, target, event, datagram=datagram)
         flight = SentMessage(
@@ -269,71 +271,73 @@ class MessageGate:
             flight.key, flight.followed = request.key, request.followed
         return self._register_arrival(flight)
 
-    def _register_arrival(self, flight: SentMessage) -> Action:
+    def _register_arrival(self, message: SentMessage) -> Action:
         """Register a message, and return the action that makes it arrive."""
-        self.flights.append(flight)
-        self.on_sent(flight)
-        return partial(self._on_arrival, flight)
+        self.flights.append(message)
+        self.on_sent(message)
+        return partial(self._on_arrival, message)
 
     # --- arriving --------------------------------------------------------------------------------
 
-    def _on_arrival(self, flight: SentMessage) -> None:
-        if flight.fate != "sent":
+    def _on_arrival(self, message: SentMessage) -> None:
+        if message.fate != "sent":
             return
-        if not self._is_receiver_up(flight):
-            self._discard(flight, "lost")
+        if not self._is_receiver_up(message):
+            self._discard(message, "lost")
             return
-        flight.fate, flight.arrived_at = "waiting", self.world.now
-        if rule := next((rule for rule in self._rules if flight.matches(rule)), None):
+        message.fate, message.arrived_at = "waiting", self.world.now
+        if rule := next((rule for rule in self._rules if message.matches(rule)), None):
             self._rules.remove(rule)
-            flight.ruled = rule.verb == "drop"
+            message.ruled = rule.verb == "drop"
             if rule.verb == "drop":
-                self._drop(flight)
+                self._drop(message)
                 return
-            flight.fate = "held"
-        if (ahead := self.blocking_message(flight)) is not None and ahead.boot != flight.boot:
+            message.fate = "held"
+        if (
+            ahead := self.first_message_ahead_of(message)
+        ) is not None and ahead.boot != message.boot:
             self.discard_undeliverable()  # The earlier message was for an earlier process.
-        self._deliver_unless_blocked(flight)
-        if flight.uses_peer_tcp and flight.fate in ("waiting", "held"):
-            self.world.after(RESPONSE_TIMEOUT_US, partial(self._time_out, flight))
+        self._deliver_unless_blocked(message)
+        if message.uses_peer_tcp and message.fate in ("waiting", "held"):
+            self.world.after(RESPONSE_TIMEOUT_US, partial(self._time_out, message))
 
-    def _is_sender_up(self, flight: SentMessage) -> bool:
-        node = self.world.host(flight.sender).node
-        return node is not None and node.epoch == flight.epoch
+    def _is_sender_up(self, message: SentMessage) -> bool:
+        node = self.world.host(message.sender).node
+        return node is not None and node.epoch == message.epoch
 
-    def _is_receiver_up(self, flight: SentMessage) -> bool:
-        if flight.receiver == CLIENT:
+    def _is_receiver_up(self, message: SentMessage) -> bool:
+        if message.receiver == CLIENT:
             return True
-        host = self.world.host(flight.receiver)
-        return host.node is not None and host.boots == flight.boot
+        host = self.world.host(message.receiver)
+        return host.node is not None and host.boots == message.boot
 
-    def _deliver_unless_blocked(self, flight: SentMessage) -> None:
-        stopped = flight.fate != "waiting" or (self.stepping and flight.followed)
-        if not stopped and self.blocking_message(flight) is None:
-            self._deliver(flight)
+    def _deliver_unless_blocked(self, message: SentMessage) -> None:
+        stopped = message.fate != "waiting" or (self.stepping and message.followed)
+        if not stopped and self.first_message_ahead_of(message) is None:
+            self._deliver(message)
 
-    def _deliver(self, flight: SentMessage) -> None:
-        self._record_outcome(flight, "delivered")
-        outer, self.delivering = self.delivering, flight
-        flight.hand_over()
+    def _deliver(self, message: SentMessage) -> None:
+        self._record_outcome(message, "delivered")
+        outer, self.delivering = self.delivering, message
+        message.hand_over()
         self.delivering = outer
 
-    def _drop(self, flight: SentMessage) -> None:
-        self._discard(flight, "dropped")
-        if flight.uses_peer_tcp:
-            self._close_connection(flight, timed_out=False)
+    def _drop(self, message: SentMessage) -> None:
+        self._discard(message, "dropped")
+        if message.uses_peer_tcp:
+            self._close_connection(message, timed_out=False)
 
-    def _time_out(self, flight: SentMessage) -> None:
-        if flight in self.flights:
+    def _time_out(self, message: SentMessage) -> None:
+        if message in self.flights:
             self.discard_undeliverable()
-        if flight in self.flights:
-            self._close_connection(flight, timed_out=True)
+        if message in self.flights:
+            self._close_connection(message, timed_out=True)
 
-    def _close_connection(self, flight: SentMessage, *, timed_out: bool) -> None:
+    def _close_connection(self, message: SentMessage, *, timed_out: bool) -> None:
         """Close the connection of a message. Both nodes notice, and their next messages use a new
         connection.
         """
-        ends = flight.sender, flight.receiver
+        ends = message.sender, message.receiver
         sender, receiver = map(self.world.host, ends)
         self.on_ended(
             ClosedConnection(
@@ -347,12 +351,12 @@ class MessageGate:
         self.world.notify_link_closed(sender, LinkClosed(receiver.address, reason))
         self.world.notify_link_closed(receiver, LinkClosed(sender.address, "closed"))
 
-    def _discard(self, flight: SentMessage, outcome: Fate) -> None:
-        self._record_outcome(flight, outcome)
-        if flight.on_loss is not None:
-            flight.on_loss()
+    def _discard(self, message: SentMessage, outcome: Fate) -> None:
+        self._record_outcome(message, outcome)
+        if message.on_loss is not None:
+            message.on_loss()
 
-    def _record_outcome(self, flight: SentMessage, outcome: Fate) -> None:
-        flight.fate = outcome
-        self.flights.remove(flight)
-        self.on_ended(flight)
+    def _record_outcome(self, message: SentMessage, outcome: Fate) -> None:
+        message.fate = outcome
+        self.flights.remove(message)
+        self.on_ended(message)

@@ -56,7 +56,7 @@ class Stepper:
     def __init__(self, world: World) -> None:
         self._world = world
         self.gate = gate = MessageGate(world)
-        gate.on_sent, gate.on_ended = self._on_sent, self._record_end_event
+        gate.on_sent, gate.on_ended = self._on_message_sent, self._record_end_event
         self._focus = RequestTracker(world, gate)
         self._events = StepEvents()
         self._history: list[SentMessage | StepNote] = []
@@ -177,7 +177,7 @@ class Stepper:
         focus = self._focus
         if not self.active:
             return f"You {action()}."
-        focus.remember_ring()
+        focus.cache_ring()
         before = {key: focus.versions_by_node(key) for key in focus.tracked_keys}
         finished = [call for call in focus.calls if call.result]
         events = self._events = StepEvents()
@@ -187,10 +187,10 @@ class Stepper:
         self._run_until(self._has_message_or_is_done, QUEUE_WAIT_US)
         self._run_until(self._awaits_user_input, SETTLE_MAX_US)
         self.gate.discard_undeliverable()
-        notes = [note for key, old in before.items() for note in self._disk_changes(key, old)]
+        notes = [note for key, old in before.items() for note in self._disk_change_notes(key, old)]
         events.changes[:0] = [(note.node, note.text) for note in notes]
         readers = {flight.sender for flight in events.sent if flight.kind == "read"}
-        for node in sorted(readers & focus.nodes_reading_past_quorum()):
+        for node in sorted(readers & focus.nodes_querying_extra_replicas()):
             events.changes.append((node, "looked beyond R nodes because it had found no value"))
         self._history = [*self._history, *notes, *events.sent][-HISTORY_MAX:]
         ended = (call for call in focus.calls if call.result and call not in finished)
@@ -198,7 +198,7 @@ class Stepper:
         events.down = {name for name, host in self._world.hosts.items() if host.node is None}
         self._steps += 1
         self._serial += 1
-        self._sentence = explain_step(clause, events, self._describe_no_effect())
+        self._sentence = explain_step(clause, events, self._no_effect_text())
         return self._sentence
 
     def _run_until(self, condition: Callable[[], bool], limit_us: int) -> None:
@@ -232,7 +232,7 @@ class Stepper:
             or world.has_due_events()
         )
 
-    def _disk_changes(self, key: bytes, before: dict[str, Versions]) -> list[StepNote]:
+    def _disk_change_notes(self, key: bytes, old_versions: dict[str, Versions]) -> list[StepNote]:
         """Describe the new versions of a key, and say so if no followed message brought them."""
         delivered = (f for f in self._events.ended if f.fate == "delivered" and f.key == key)
         causes = {flight.receiver: "" for flight in delivered if flight.followed}
@@ -242,10 +242,10 @@ class Stepper:
                 f"stored {format_key(key)} = {format_values(versions)}{causes.get(node, ' in the background')}",
             )
             for node, versions in self._focus.versions_by_node(key).items()
-            if not same_versions(before.get(node, EMPTY), versions)
+            if not same_versions(old_versions.get(node, EMPTY), versions)
         ]
 
-    def _describe_no_effect(self) -> str:
+    def _no_effect_text(self) -> str:
         """Return the clause for a step that changed no disk and sent no followed message."""
         for flight in (flight for flight in self._events.ended if flight.followed):
             if flight.fate == "dropped" and not flight.tcp:
@@ -263,11 +263,11 @@ class Stepper:
 
     # --- observing -------------------------------------------------------------------------------
 
-    def _on_sent(self, flight: SentMessage) -> None:
+    def _on_message_sent(self, message: SentMessage) -> None:
         if self.active:
-            self._focus.mark_if_tracked(flight)
-            if flight.followed:
-                self._events.sent.append(flight)
+            self._focus.track_if_related(message)
+            if message.followed:
+                self._events.sent.append(message)
 
     def _record_end_event(self, event: SentMessage | ClosedConnection) -> None:
         if self.active and isinstance(event, ClosedConnection):
@@ -302,11 +302,14 @@ class Stepper:
                 focus.describe_progress(),
                 format_key(key),
                 tuple(
-                    self.to_display(e) if isinstance(e, SentMessage) else e for e in self._history
+                    self.to_display_message(e) if isinstance(e, SentMessage) else e
+                    for e in self._history
                 ),
-                tuple(map(self.to_display, chosen)),
+                tuple(map(self.to_display_message, chosen)),
                 tuple(focus.pending_timers()),
-                tuple(self.to_display(flight) for flight in flights if flight not in chosen),
+                tuple(
+                    self.to_display_message(flight) for flight in flights if flight not in chosen
+                ),
                 tuple(focus.replica_states(key, followed)) if key else (),
                 focus.roles_by_node(),
                 focus.describe_expected_read(key) if key else "",
@@ -314,12 +317,12 @@ class Stepper:
             )
         return self._state
 
-    def to_display(self, flight: SentMessage) -> StepMessage:
+    def to_display_message(self, message: SentMessage) -> StepMessage:
         """Return the description of a message."""
-        route = flight.sender, flight.receiver, flight.kind
+        route = message.sender, message.receiver, message.kind
         nth, blocker = 1, None
-        if flight.fate in ("waiting", "held"):
-            nth += self.gate.waiting_messages(StepCommand("deliver", *route)).index(flight)
-            blocker = self.gate.blocking_message(flight)
-        details, behind = message_fields(flight.body), blocker.label if blocker else ""
-        return StepMessage(*route, flight.fate, flight.tcp, flight.label, details, nth, behind)
+        if message.fate in ("waiting", "held"):
+            nth += self.gate.waiting_messages(StepCommand("deliver", *route)).index(message)
+            blocker = self.gate.first_message_ahead_of(message)
+        details, behind = message_fields(message.body), blocker.label if blocker else ""
+        return StepMessage(*route, message.fate, message.tcp, message.label, details, nth, behind)

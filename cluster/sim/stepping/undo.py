@@ -11,17 +11,17 @@ REPLAY_INPUTS_MAX: Final = 1_000
 SNAPSHOTS_MAX: Final = 32
 
 
-class _Saved(NamedTuple):
+class _UndoCheckpoint(NamedTuple):
     actions: int
     inputs: int
     snapshot: Snapshot
 
 
-class Checkpoints:
+class UndoCheckpoints:
     """The snapshots of a simulation since step mode began."""
 
     def __init__(self) -> None:
-        self._saved: list[_Saved] = []
+        self._saved: list[_UndoCheckpoint] = []
 
     def save_if_due(self, simulation: object, action_count: int, input_count: int) -> None:
         """Take a snapshot before a step, unless a recent one exists. `action_count` and `input_count` are the
@@ -29,7 +29,7 @@ class Checkpoints:
         """
         if not self._saved or input_count - self._saved[-1].inputs > REPLAY_INPUTS_MAX:
             self._saved.append(
-                _Saved(action_count, input_count, Snapshot(simulation, excluded=self))
+                _UndoCheckpoint(action_count, input_count, Snapshot(simulation, excluded=self))
             )
         if len(self._saved) > SNAPSHOTS_MAX:
             del self._saved[1]

@@ -40,6 +40,7 @@ from talk.deck.model import (
     Act,
     ClusterSpec,
     Cue,
+    CueTrigger,
     DeckError,
     Freeze,
     Hold,
@@ -47,7 +48,6 @@ from talk.deck.model import (
     Show,
     Sleep,
     Step,
-    Trigger,
     Wait,
 )
 from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, VERBS, ActionSyntax
@@ -136,7 +136,7 @@ def parse_cue(
             )
         if not entries:
             return CueBlock(None, need)
-    trigger, alias = Trigger(), ""
+    trigger, alias = CueTrigger(), ""
     if entries[0][2][0].text in ("on", "after", "at"):
         line_number, text, _ = entries.pop(0)
         with context.collect_errors():
@@ -210,7 +210,7 @@ def _parse_rate(source: DeckSource, text: str, line: int) -> float:
 
 def _parse_trigger_and_cue_name(
     context: BlockContext, words: list[str], line: int
-) -> tuple[Trigger, str]:
+) -> tuple[CueTrigger, str]:
     source, alias = context.source, ""
     if len(words) >= 2 and words[-2] == "as":
         alias, words = words[-1], words[:-2]
@@ -224,15 +224,15 @@ def _parse_trigger_and_cue_name(
     kind, rest = (words[0], words[1:]) if words else ("", [])
     match kind, rest:
         case "enter", []:
-            return Trigger("enter"), alias
+            return CueTrigger("enter"), alias
         case "key", []:
-            return Trigger("key"), alias
+            return CueTrigger("key"), alias
         case "after", [time]:
             delay = source.parse_duration_us(time, line, "the cue's delay")
-            return Trigger("after", delay_us=delay), alias
+            return CueTrigger("after", delay_us=delay), alias
         case "at", [_, *_]:
             condition = parse_predicate(source, " ".join(rest), line, context.measures)
-            return Trigger("at", predicate=condition), alias
+            return CueTrigger("at", predicate=condition), alias
         case _:
             raise source.error(
                 line,

@@ -85,14 +85,15 @@ class DeckSource:
         return [word.text for word in tokens]
 
     def parse_keyword(
-        self, word: str, known: Collection[_Keyword], line: int, label: str
+        self, word: str, keywords: Collection[_Keyword], line: int, error_label: str
     ) -> _Keyword:
-        """Return `word` if it is in `known`. Otherwise, raise `DeckError` with a suggestion."""
-        for keyword in known:
+        """Return `word` if it is in `keywords`. Otherwise, raise `DeckError` with a suggestion."""
+        for keyword in keywords:
             if keyword == word:
                 return keyword
         raise self.error(
-            line, f"unknown {label} {quote_for_error(word)}; {suggest_keyword(word, known)}"
+            line,
+            f"unknown {error_label} {quote_for_error(word)}; {suggest_keyword(word, keywords)}",
         )
 
     def parse_duration_us(self, text: str, line: int, label: str) -> int:

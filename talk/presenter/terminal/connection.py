@@ -12,8 +12,8 @@ from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSMsgTy
 from aiohttp.client_exceptions import ClientConnectorError, WSServerHandshakeError
 
 from cluster.undecodable import UNDECODABLE
-from talk.presenter.model import PresenterCommand, PresenterKey, StageMessage
-from talk.presenter.server import NotesError
+from talk.presenter.model import PresenterCommand, PresenterKeyPress, StageMessage
+from talk.presenter.server import PresenterViewError
 
 RETRY_S: Final = (0.5, 1.0, 2.0, 4.0)
 MESSAGE_BYTES_MAX: Final = 4 * 1_048_576
@@ -86,7 +86,9 @@ class PresenterConnection:
         if self._socket is None or self._socket.closed:
             return False
         try:
-            await self._socket.send_str(msgspec.json.encode(PresenterKey(command, slide)).decode())
+            await self._socket.send_str(
+                msgspec.json.encode(PresenterKeyPress(command, slide)).decode()
+            )
         except ConnectionError:
             return False
         return True
@@ -112,15 +114,15 @@ def _error_suffix(error: ClientError | OSError) -> str:
 
 
 def connection_from_url(address: str) -> PresenterConnection:
-    """Create a connection from a presenter view URL. Raise `NotesError` if the URL is invalid or
+    """Create a connection from a presenter view URL. Raise `PresenterViewError` if the URL is invalid or
     has no token.
     """
     try:
         parts = urlsplit(address if "://" in address else f"http://{address}")
         has_host = bool(parts.hostname) and parts.port != 0  # `port` can raise ValueError.
     except ValueError:
-        raise NotesError(URL_REQUIRED) from None
+        raise PresenterViewError(URL_REQUIRED) from None
     if not has_host or parts.scheme not in ("http", "https") or "token=" not in parts.query:
-        raise NotesError(URL_REQUIRED)
+        raise PresenterViewError(URL_REQUIRED)
     scheme = "wss" if parts.scheme == "https" else "ws"
     return PresenterConnection(f"{scheme}://{parts.netloc}/ws?{parts.query}")

@@ -11,12 +11,12 @@ from msgspec import Struct
 from talk.pictures.tiles import TextAndStyle
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
+    CueStepLine,
     DeckOutline,
     LineState,
     PaceBaseline,
     PresenterSnapshot,
     SlideOverviewEntry,
-    StepLine,
     TalkPace,
 )
 from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
@@ -58,7 +58,9 @@ def overview_label(entry: SlideOverviewEntry) -> str:
     return f"?{entry.label}" if entry.kind == "question" else entry.label
 
 
-def visible_range(item_widths: Sequence[int], current_index: int, width: int) -> tuple[int, int]:
+def visible_index_range(
+    item_widths: Sequence[int], current_index: int, width: int
+) -> tuple[int, int]:
     """Choose the items of a horizontal list that fit in `width` columns, around the item at index
     `current_index`.
 
@@ -233,7 +235,7 @@ class PresenterPainter:
             shown[-1] = [(f"… {len(cues) - last + 1} more", "muted")]
         return shown
 
-    def _cue_row(self, line: StepLine, width: int) -> StyledText:
+    def _cue_row(self, line: CueStepLine, width: int) -> StyledText:
         mark = (CUE_ASCII if self.ascii else CUE_MARKS)[line.state]
         role = CUE_ROLES[line.state]
         when = format_stopwatch(int(line.at_s)) if line.at_s >= 0 else line.state
@@ -321,7 +323,7 @@ class PresenterPainter:
         cells = [
             max(len(overview_label(card)), len(format_expected_minutes(card))) + 1 for card in cards
         ]
-        first, last = visible_range(cells, here, self.frame.width - 24)
+        first, last = visible_index_range(cells, here, self.frame.width - 24)
         x = 10
         self.frame.text(1, y, "slides", "muted")
         self.frame.text(1, y + 1, "minutes", "muted")

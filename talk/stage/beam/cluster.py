@@ -282,7 +282,7 @@ class BeamCluster:
             self._process_pending_output()  # Process earlier output before the command takes effect.
             self._apply_facts(self._reader.on_command(argv, self.now))
             if self._nodes is None:
-                await self._wait_for_replay(self._queue_recorded_output(command))
+                await self._wait_recorded_duration(self._queue_recorded_output(command))
                 return f"{command}, as recorded"
             response = (
                 ENDED if self._exited else await self._send_and_await_reply(self._nodes, argv)
@@ -302,7 +302,7 @@ class BeamCluster:
         except TimeoutError:
             raise BeamError(f"the BEAM command “{' '.join(command)}” timed out") from None
 
-    async def _wait_for_replay(self, lines: list[TimedLine]) -> None:
+    async def _wait_recorded_duration(self, lines: list[TimedLine]) -> None:
         """Wait as long as a command took when it was recorded.
 
         With a virtual clock, advance the clock by that duration instead of sleeping.

@@ -188,15 +188,15 @@ class BeamOutputParser:
         )
 
     def _update_detection_time(
-        self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at_us: int
+        self, name: NodeId, fault: str, peers_by_node: dict[NodeId, ConnectedNodes], at_us: int
     ) -> None:
         """Update the measured time that the other nodes take to detect a killed or paused node."""
         before = self.result.kill if fault == "kill" else self.result.stop
         if before is not None and before.known and before.down_node == name:
             return
-        known = not any(name in seen.nodes for seen in running.values())
+        known = not any(name in seen.nodes for seen in peers_by_node.values())
         after_s = (at_us - self._fault_times[name]) / 1e6
-        notice = DetectionDelay(name, tuple(sorted(running)), after_s, known)
+        notice = DetectionDelay(name, tuple(sorted(peers_by_node)), after_s, known)
         if fault == "kill":
             self.result = replace(self.result, state="killed", kill=notice)
         else:
@@ -205,23 +205,23 @@ class BeamOutputParser:
 
     # --- rooms -----------------------------------------------------------------------------------
 
-    def _on_rooms_listed(self, name: NodeId, rooms: frozenset[str], at_us: int) -> list[Fact]:
-        before = self._rooms_by_node.get(name, frozenset())
-        self._rooms_by_node[name] = rooms
+    def _on_rooms_listed(self, node: NodeId, rooms: frozenset[str], at_us: int) -> list[Fact]:
+        before = self._rooms_by_node.get(node, frozenset())
+        self._rooms_by_node[node] = rooms
         running = {room for node_rooms in self._rooms_by_node.values() for room in node_rooms}
         facts: list[Fact] = []
         for room in sorted(before - rooms):
             if room in running:  # Another node still runs the room.
-                facts.append(self._room_exited_fact(name, room, "lost", at_us))
+                facts.append(self._room_exited_fact(node, room, "lost", at_us))
             else:
-                self._crashed_at[name, room] = at_us
-                facts.append(self._room_exited_fact(name, room, "crashed", at_us))
+                self._crashed_at[node, room] = at_us
+                facts.append(self._room_exited_fact(node, room, "crashed", at_us))
         for room in sorted(rooms - before):
             # Other commands also stop and reopen rooms, which isn't a crash.
-            crashed = self._crashed_at.pop((name, room), None) and self._command == "crash"
+            crashed = self._crashed_at.pop((node, room), None) and self._command == "crash"
             reason = "crashed" if crashed else "died" if room in self._orphans else "opened"
             self._orphans.discard(room)
-            facts.append(self._room_started_fact(name, room, reason, 0, at_us))
+            facts.append(self._room_started_fact(node, room, reason, 0, at_us))
         return facts
 
     def _on_room_restarted(self, room: str, duration_us: int, at_us: int) -> list[Fact]:
@@ -241,22 +241,22 @@ class BeamOutputParser:
 
     def _room_started_fact(
         self,
-        name: NodeId,
+        node: NodeId,
         room: str,
         reason: Literal["crashed", "died", "opened"],
         duration_us: int,
         at_us: int,
     ) -> Fact:
         self._token += 1
-        token = Token(self._token, name, 1)
+        token = Token(self._token, node, 1)
         return self._create_fact(
-            name, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us)
+            node, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us)
         )
 
     def _room_exited_fact(
-        self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at_us: int
+        self, node: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at_us: int
     ) -> Fact:
-        return self._create_fact(name, at_us, RoomExited(room, Token(self._token, name, 1), reason))
+        return self._create_fact(node, at_us, RoomExited(room, Token(self._token, node, 1), reason))
 
     def _create_fact(self, node: NodeId, at_us: int, payload: Payload) -> Fact:
         fact = self._differ.fact_from_log(LoggedFact(at_us, node, payload, "polled"))

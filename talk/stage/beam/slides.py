@@ -93,7 +93,7 @@ class BeamSlideController:
         elif self._timing[slide_index]:
             self.cluster = self._timed
             if not self._compared or is_restart:
-                self._prepare_detection_demo()
+                self._prepare_failure_detection_demo()
                 self._compared, self._is_comparison_prepared = True, False
                 self._timed.is_awaited = True
                 self._enqueue_task(self._timed, self._pause_node)
@@ -104,9 +104,9 @@ class BeamSlideController:
             if any(self._used[upcoming]):
                 self._earlier.start_in_background()
         if not self._compared and any(self._timing[upcoming]):
-            self._prepare_detection_demo()
+            self._prepare_failure_detection_demo()
 
-    def _prepare_detection_demo(self) -> None:
+    def _prepare_failure_detection_demo(self) -> None:
         if not self._is_comparison_prepared:
             self._is_comparison_prepared = True
             self._enqueue_task(self._timed, self._connect_and_kill_node)

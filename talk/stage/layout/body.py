@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from talk.deck.model import Block, Diagram
 from talk.pictures.big_font import render_large_text
-from talk.pictures.slide import CLUSTER_INDEPENDENT, message_frame, paste_frame, render_diagram
+from talk.pictures.slide import CLUSTER_INDEPENDENT, paste_frame, placeholder_frame, render_diagram
 from talk.stage.layout.lines import Line, Span, blank_lines, centred, draw_lines, wrap
 from talk.stage.layout.results import claim_bars, lay_out_caption, lay_out_claims
-from talk.stage.layout.scene import StageScene
+from talk.stage.layout.scene import SlideScene
 from talk.stage.layout.text import lay_out_blocks, lay_out_columns
 from tui.draw.frame import CellStyle, Frame
 from tui.draw.panel import Box
@@ -44,7 +44,7 @@ ROWS_BELOW_CODE: Final = {"bars": 14, "rooms": 13, "beam": 13, "pair": 12}
 """Rows that a flat diagram needs in order to share the slide with code."""
 
 
-def paint_body(frame: Frame, stage: StageScene, box: Box) -> None:
+def paint_body(frame: Frame, stage: SlideScene, box: Box) -> None:
     footnotes = [block for block in stage.blocks if block.footnote]
     notes = [
         line
@@ -62,7 +62,7 @@ def paint_body(frame: Frame, stage: StageScene, box: Box) -> None:
         _paint_stacked(frame, stage, stage.live, box)
 
 
-def _with_code_if_it_fits(stage: StageScene, box: Box) -> StageScene:
+def _with_code_if_it_fits(stage: SlideScene, box: Box) -> SlideScene:
     """Return a scene that shows both the diagram and the code that it illustrates. If the code
     would leave too few rows for the diagram, return `stage` unchanged.
     """
@@ -77,11 +77,11 @@ def _with_code_if_it_fits(stage: StageScene, box: Box) -> StageScene:
     return together if rows >= ROWS_BELOW_CODE.get(live.kind, PICTURE_ROOMY + 2) else stage
 
 
-def _non_footnote_blocks(stage: StageScene) -> list[Block]:
+def _non_footnote_blocks(stage: SlideScene) -> list[Block]:
     return [block for block in stage.blocks if not block.footnote]
 
 
-def _lay_out_slide_text(stage: StageScene, width: int, spacing: int = 0) -> list[Line]:
+def _lay_out_slide_text(stage: SlideScene, width: int, spacing: int = 0) -> list[Line]:
     blocks = _non_footnote_blocks(stage)
     return lay_out_columns(blocks, stage.slide.columns, stage.step, width, spacing=spacing)
 
@@ -95,7 +95,7 @@ def _draw_in_middle(frame: Frame, lines: list[Line], box: Box) -> None:
     draw_lines(frame, lines, box.x, box.y + max(0, box.height - len(lines)) // 2, box.bottom)
 
 
-def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
+def _paint_text_only(frame: Frame, stage: SlideScene, box: Box) -> None:
     """Draw a slide that has no diagram. Use the largest line spacing that still leaves a margin
     above and below the text.
     """
@@ -113,7 +113,7 @@ def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
     _draw_in_middle(frame, _join_sections(heading, lines, results), box)
 
 
-def _lay_out_heading(frame: Frame, stage: StageScene, width: int, height: int) -> list[Line]:
+def _lay_out_heading(frame: Frame, stage: SlideScene, width: int, height: int) -> list[Line]:
     """Lay out the title of a centred slide. The deck's title slide uses block letters if they fit."""
     slide = stage.slide
     subtitle = centred(wrap([[(slide.subtitle, "")]], width, CellStyle("accent", bold=True)), width)
@@ -152,7 +152,7 @@ def _lay_out_large_title(title: str, width: int, height: int) -> list[Line]:
     return []
 
 
-def _is_diagram_beside_text(stage: StageScene, diagram: Diagram, box: Box) -> bool:
+def _is_diagram_beside_text(stage: SlideScene, diagram: Diagram, box: Box) -> bool:
     if diagram.place != "right" or "with" in diagram.options:
         return False
     if any(block.kind in ("code", "table") or block.column for block in stage.blocks):
@@ -162,7 +162,7 @@ def _is_diagram_beside_text(stage: StageScene, diagram: Diagram, box: Box) -> bo
     return box.width >= BESIDE_MIN and len(_lay_out_slide_text(stage, box.width)) >= LONG_TEXT_ROWS
 
 
-def _paint_side_by_side(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
+def _paint_side_by_side(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) -> None:
     picture_width = 2 * box.height + 8 if diagram.kind in ROUND_DIAGRAMS else box.width * 3 // 5
     left, right = box.split_left(max(TEXT_MIN + 2, box.width - picture_width))
     left = left.inset(max(0, left.width - TEXT_MAX) // 2, 0)
@@ -177,7 +177,7 @@ def _paint_side_by_side(frame: Frame, stage: StageScene, diagram: Diagram, box: 
     _paint_diagram(frame, stage, diagram, right)
 
 
-def _paint_stacked(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
+def _paint_stacked(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) -> None:
     """Draw the text at the top, the diagram in the middle, and the results at the bottom."""
     text = _lay_out_slide_text(stage, box.width) if diagram.place != "whole" else []
     text = text[: max(0, box.height - PICTURE_MIN)]
@@ -205,10 +205,10 @@ def _preferred_diagram_rows(diagram: Diagram, available_rows: int) -> int:
     return min(PICTURE_ROOMY, ROWS_MAX.get(diagram.kind, PICTURE_ROOMY))
 
 
-def _paint_diagram(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
+def _paint_diagram(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) -> None:
     """Draw the slide's diagram, or a progress message while its cluster is being prepared."""
     if stage.slow_start and diagram.kind not in CLUSTER_INDEPENDENT:
-        picture = message_frame(f"{stage.preparing}…", box.width, box.height)
+        picture = placeholder_frame(f"{stage.preparing}…", box.width, box.height)
     else:
         playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
         claimed = any(result.claim.pair for result in stage.results)

@@ -7,7 +7,7 @@ from typing import Final
 from talk.deck.model import Slide
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL
 from talk.pictures.tiles import paint_centred, supports_half_blocks
-from talk.stage.layout.scene import StageScene
+from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, NextColumn, NextRow
 from tui.draw.panel import Box, fit
 from tui.view.format import format_stopwatch
@@ -22,7 +22,7 @@ ROOMY: Final = 28
 _SOURCE_FILLS: Final = {MODEL_LABEL: "accent", BEAM_LABEL: "gossip"}
 
 
-def paint_title(frame: Frame, stage: StageScene, title: str, subtitle: str = "") -> NextRow:
+def paint_title(frame: Frame, stage: SlideScene, title: str, subtitle: str = "") -> NextRow:
     """Draw the title bar, and return the first row below it."""
     box = Box(LEFT, 0, frame.width - 2 * LEFT, 3 if subtitle else 2)
     fill = "bar.bg" if supports_half_blocks(stage.scene) else ""
@@ -50,7 +50,7 @@ def format_slide_position(slide: Slide, slide_count: int) -> str:
     return "appendix" if slide.appendix else f"{slide.number} / {slide_count}"
 
 
-def paint_footer(frame: Frame, stage: StageScene) -> None:
+def paint_footer(frame: Frame, stage: SlideScene) -> None:
     """Draw the footer. It shows the source of the diagram's data, the slide number and the elapsed
     time. Its middle shows a notice if there is one, and otherwise the progress of the talk.
     """
@@ -77,7 +77,7 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
         frame.text(x, y, fit(text, middle.width), "accent" if urgent else "muted")
 
 
-def _paint_data_source_label(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> NextColumn:
+def _paint_data_source_label(frame: Frame, stage: SlideScene, y: int, *, brief: bool) -> NextColumn:
     """Draw the label that names the source of the diagram's data, and return the next free column.
     If `brief` is set, omit the details of the source unless the source is a recording.
     """
@@ -91,7 +91,7 @@ def _paint_data_source_label(frame: Frame, stage: StageScene, y: int, *, brief: 
     return x
 
 
-def _progress_dots(stage: StageScene, width: int) -> str:
+def _progress_dots(stage: SlideScene, width: int) -> str:
     """Return a progress indicator that has one dot for each part of the talk.
 
     The dots up to the current part are filled, and the name of the current part follows them if it

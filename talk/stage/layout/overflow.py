@@ -18,7 +18,7 @@ from talk.deck.model import Block, Diagram, Say, Slide, diagrams_of, line_text
 from talk.stage.claims import ClaimResult
 from talk.stage.layout.code import CONTINUATION, HIGHLIGHT_MARK
 from talk.stage.layout.results import claims_to_display
-from talk.stage.layout.scene import StageScene
+from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.view.model import ClusterView
@@ -40,7 +40,7 @@ OverflowPart = tuple[int, str, list[str]]
 
 
 def find_overflow(
-    slide: Slide, sections: tuple[str, ...], paint: Callable[[StageScene, int, int], Frame]
+    slide: Slide, sections: tuple[str, ...], paint: Callable[[SlideScene, int, int], Frame]
 ) -> Iterator[LintWarning]:
     """Yield a warning for any content of a slide that is cut off when `paint` draws the slide.
     `sections` has the names of the deck's sections.
@@ -49,7 +49,7 @@ def find_overflow(
     for width, height in SIZES:
         for live, caption in _diagram_caption_pairs(slide):
             stage = _fully_revealed_scene(slide, sections, live, caption)
-            for line, problem in _cut_off_lines_and_messages(
+            for line, problem in _overflow_messages_by_line(
                 stage, caption, paint(stage, width, height)
             ):
                 message = f"{problem} at {width}x{height}"
@@ -68,8 +68,8 @@ def _diagram_caption_pairs(slide: Slide) -> Iterator[tuple[Diagram | None, Say |
 
 def _fully_revealed_scene(
     slide: Slide, sections: tuple[str, ...], diagram: Diagram | None, caption: Say | None
-) -> StageScene:
-    return StageScene(
+) -> SlideScene:
+    return SlideScene(
         slide=slide,
         step=slide.steps,
         total=slide.number,
@@ -86,12 +86,12 @@ def _fully_revealed_scene(
     )
 
 
-def _cut_off_lines_and_messages(
-    stage: StageScene, caption: Say | None, frame: Frame
+def _overflow_messages_by_line(
+    stage: SlideScene, caption: Say | None, frame: Frame
 ) -> Iterator[tuple[int, str]]:
     text = "\n".join(frame.lines()).replace(HIGHLIGHT_MARK, " ").replace(CONTINUATION, " ")
     unbroken = "".join(text.split())
-    parts = list(_expected_text_parts(stage, caption))
+    parts = list(_texts_that_must_fit(stage, caption))
     expected = Counter(
         word
         for _, _, words in parts
@@ -108,7 +108,7 @@ def _cut_off_lines_and_messages(
         yield stage.live.line, f"{stage.live.kind} has too few rows to show anything"
 
 
-def _expected_text_parts(stage: StageScene, caption: Say | None) -> Iterator[OverflowPart]:
+def _texts_that_must_fit(stage: SlideScene, caption: Say | None) -> Iterator[OverflowPart]:
     slide = stage.slide
     yield slide.line, "the title", _split_words([slide.title])
     yield slide.line, "the subtitle", _split_words([slide.subtitle])

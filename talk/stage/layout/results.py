@@ -14,7 +14,7 @@ from talk.stage.claims import (
 )
 from talk.stage.evidence import REPORTS
 from talk.stage.layout.lines import Line, Span, centred, indented, wrap
-from talk.stage.layout.scene import StageScene
+from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
 from tui.view.text_width import pad_to_width, text_width
@@ -29,12 +29,12 @@ VALUE_MIN: Final = 16
 _URGENCY: Final = {"broken": 0, "unknown": 1, "pending": 2, "held": 3}
 
 
-def shows_claims_as_bars(stage: StageScene) -> bool:
+def shows_claims_as_bars(stage: SlideScene) -> bool:
     live = stage.live
     return live is not None and live.kind == "bars" and "source" not in live.options
 
 
-def claims_to_display(stage: StageScene) -> list[ClaimResult]:
+def claims_to_display(stage: SlideScene) -> list[ClaimResult]:
     """Return the claims to list on the slide.
 
     If a diagram already shows a claim, as a bar or as the result of an experiment, the claim is
@@ -51,7 +51,7 @@ def claims_to_display(stage: StageScene) -> list[ClaimResult]:
     ]
 
 
-def claim_bars(stage: StageScene) -> tuple[Bar, ...]:
+def claim_bars(stage: SlideScene) -> tuple[Bar, ...]:
     """Return a bar for the measured value of each claim on the slide. Bars for claims about BEAM
     nodes have a different colour.
     """
@@ -68,7 +68,7 @@ def claim_bars(stage: StageScene) -> tuple[Bar, ...]:
 
 
 def lay_out_claims(
-    stage: StageScene, width: int, *, limit: int = CLAIMS_MAX, stacked: bool = False
+    stage: SlideScene, width: int, *, limit: int = CLAIMS_MAX, stacked: bool = False
 ) -> list[Line]:
     """Lay out at most `limit` claims with their values. If there are more claims than that, failed
     claims take priority.
@@ -127,7 +127,7 @@ def _should_hide_details(result: ClaimResult) -> bool:
 
 
 def lay_out_caption(
-    stage: StageScene, width: int, *, max_lines: int = CAPTION_MAX, centre: bool = True
+    stage: SlideScene, width: int, *, max_lines: int = CAPTION_MAX, centre: bool = True
 ) -> list[Line]:
     """Lay out the caption in quotation marks, in at most `max_lines` lines.
 

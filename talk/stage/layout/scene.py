@@ -11,7 +11,7 @@ from talk.stage.layout.question_list import AudienceQuestion
 from tui.scene import Scene
 
 
-class StageScene(Struct, frozen=True):
+class SlideScene(Struct, frozen=True):
     """All data that is needed to draw one frame of the talk, such as the slide, its diagram and its
     claim results.
     """

@@ -18,7 +18,7 @@ HEADS: Final = {"Don't": "bad", "Don’t": "bad", "Do": "good"}
 """Colour role of a column of a table or a slide, by its heading."""
 
 
-def do_or_dont_style(heading: str) -> str:
+def style_for_do_dont_heading(heading: str) -> str:
     """Return the colour role for a column whose heading is "Do" or "Don't". Return an empty string
     for any other heading.
     """
@@ -40,7 +40,7 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
     while sum(widths) + GAP_MIN * (count - 1) > width and max(widths) > CELL_MIN:
         widths[widths.index(max(widths))] -= 1
     gap = max(GAP_MIN, min(GAP_MAX, (width - sum(widths)) // max(1, count - 1)))
-    roles = [do_or_dont_style(heading) for heading in texts[0]]
+    roles = [style_for_do_dont_heading(heading) for heading in texts[0]]
     aligns = [*block.aligns, *[""] * count]
     lines: list[Line] = []
     for number, row in enumerate(cells):

@@ -22,7 +22,7 @@ from talk.stage.layout.lines import (
     wrap,
     wrap_balanced,
 )
-from talk.stage.layout.table import do_or_dont_style, lay_out_table
+from talk.stage.layout.table import lay_out_table, style_for_do_dont_heading
 from tui.draw.frame import CellStyle
 
 PROSE_MAX: Final = 90
@@ -152,7 +152,11 @@ def _lay_out_column(
 ) -> list[Line]:
     """Lay out one column. A column whose heading is "Don't" is red, and one with "Do" is green."""
     lines = lay_out_blocks(blocks, reveal_step, width, spacing=spacing, centre=False)
-    role = do_or_dont_style(line_text(blocks[0].lines[0])) if blocks and blocks[0].lines else ""
+    role = (
+        style_for_do_dont_heading(line_text(blocks[0].lines[0]))
+        if blocks and blocks[0].lines
+        else ""
+    )
     if not role:
         return lines
     return [[Span(text, ink._replace(fg=role)) for text, ink in line] for line in lines]

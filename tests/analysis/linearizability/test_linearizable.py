@@ -18,7 +18,7 @@ from cluster.analysis.linearizability.check import (
     with_final_reads,
 )
 from cluster.analysis.linearizability.counterexamples import (
-    find_contradiction,
+    find_write_order_cycle,
     shrink_counterexample,
 )
 from cluster.analysis.linearizability.search import find_linearization, to_register_steps
@@ -261,7 +261,7 @@ def test_history_of_a_correct_register_is_linearizable(deletes: float) -> None:
         operations = sequential(Random(seed), 120, 5, deletes)
         verdict = check_key_linearizable("k", list(operations))
         assert verdict.linearizable == "yes", verdict
-        assert not find_contradiction(operations)
+        assert not find_write_order_cycle(operations)
 
 
 @pytest.mark.slow
@@ -325,7 +325,7 @@ def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, .
     verdict = check_key_linearizable("k", list(operations))
     assert verdict.linearizable == ("yes" if truth else "no")
     assert find_linearization(to_register_steps(operations), 10_000).answer == verdict.linearizable
-    if find_contradiction(operations):
+    if find_write_order_cycle(operations):
         assert not truth
     if verdict.anomaly is not None:
         assert not has_an_order(verdict.anomaly.operations)
@@ -354,7 +354,7 @@ def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 def test_contradiction_check_matches_the_search_for_unique_values(
     operations: tuple[ClientOperation, ...],
 ) -> None:
-    core = find_contradiction(operations)
+    core = find_write_order_cycle(operations)
     answer = find_linearization(to_register_steps(operations), 10_000).answer
     assert answer == ("no" if core else "yes")
     if core:

@@ -20,8 +20,8 @@ from cluster.experiments.compare.results import (
     ARCHITECTURES,
     SCHEDULES,
     Comparison,
-    RegisterVerdict,
-    comparison_violations,
+    LinearizabilityResult,
+    all_safety_violations,
 )
 from cluster.experiments.compare.simulated import compare_architectures
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
@@ -141,18 +141,18 @@ def _parent(entry: Path) -> int:
 @pytest.mark.slow
 def test_lost_write_is_a_violation_only_if_the_architecture_guarantees_durability() -> None:
     found = compare_architectures("pause-master", 2, ("single", "masterless"))
-    assert comparison_violations(found) == []
+    assert all_safety_violations(found) == []
     hurt = [
         replace(
             row,
             settled_us=None,
             split_terms=(4,),
-            single=RegisterVerdict("no", 1, 2, "stale read", "…"),
+            single=LinearizabilityResult("no", 1, 2, "stale read", "…"),
             measures=replace(row.measures, unread=3, unexplained_count=1),
         )
         for row in found.rows
     ]
-    sentences = comparison_violations(replace(found, rows=tuple(hurt)))
+    sentences = all_safety_violations(replace(found, rows=tuple(hurt)))
     assert len(sentences) == 4
     assert all(s.startswith("pause-master") and " 2: masterless " in s for s in sentences)
     assert comparisons_json([replace(found, rows=tuple(hurt))])["fine"] is False

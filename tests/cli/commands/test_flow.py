@@ -14,7 +14,7 @@ from cluster.values.pipelines import FlowSpec
 from tests.cli.scenarios import called, quiz, stage_reply
 from tui.cli.commands.flow import build_pipeline_request
 from tui.cli.text.flow import (
-    PipelineWatch,
+    PipelineMonitor,
     count_queued_items,
     merge_pipeline_reports,
     stalled_pipelines,
@@ -62,7 +62,7 @@ def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> 
     assert found["silent"] == ["n3"]
     (flow,) = found["flows"]
     assert [stage["now"] is None for stage in flow["stages"]] == [False, False, True]
-    lines = PipelineWatch().record_and_format(found, 1_000_000)
+    lines = PipelineMonitor().record_and_format(found, 1_000_000)
     assert lines[0].startswith("n3 ")
     assert "n3" in lines[1]
     assert (flow["stalled_at"], stalled_pipelines(found)) == (["n3"], ["quiz"])
@@ -98,7 +98,7 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
 
 
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
-    spec, watch = quiz("--way", "unbounded"), PipelineWatch()
+    spec, watch = quiz("--way", "unbounded"), PipelineMonitor()
     watch.record_and_format(
         merge_pipeline_reports(
             {"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}
@@ -118,5 +118,5 @@ def test_two_polls_give_a_rate_and_the_queue_length() -> None:
 def test_a_stopped_pipeline_is_not_shown_as_running() -> None:
     answer = stage_reply(quiz(), "n1", 0)
     answer["flows"][0]["stopped"] = True
-    (line,) = PipelineWatch().record_and_format(merge_pipeline_reports({"n1": answer}), 1)
-    assert [line] == PipelineWatch().record_and_format(merge_pipeline_reports({}), 1)
+    (line,) = PipelineMonitor().record_and_format(merge_pipeline_reports({"n1": answer}), 1)
+    assert [line] == PipelineMonitor().record_and_format(merge_pipeline_reports({}), 1)

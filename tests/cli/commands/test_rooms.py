@@ -8,7 +8,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.routes_rooms import describe_rooms
+from cluster.api.routes_rooms import room_list_to_json
 from cluster.effects import ClusterRooms
 from cluster.values.members import NodeId
 from cluster.values.rooms import ROOM_NAME_PATTERN, Token
@@ -67,7 +67,7 @@ def test_room_that_is_being_looked_up_is_not_counted() -> None:
 
 
 def test_transient_duplicate_is_not_reported() -> None:
-    roll = describe_rooms(ClusterRooms((place("b", N1), place("b", N2)), ()))
+    roll = room_list_to_json(ClusterRooms((place("b", N1), place("b", N2)), ()))
     assert find_duplicate_rooms(roll) == ["b"]
     assert build_rooms_report(roll, known_duplicates=[]).fine
 
@@ -130,14 +130,14 @@ def test_table_has_a_row_per_node_and_per_room() -> None:
 
 
 def test_node_filter_limits_the_list_but_not_the_health_check() -> None:
-    roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
+    roll = room_list_to_json(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
     report = build_rooms_report(roll, node="n1")
     assert [row.room for row in report.rooms] == ["a", "b"]
     assert (report.twice, report.names, len(report.nodes)) == (["b"], 2, 1)
 
 
 def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
-    roll = describe_rooms(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
+    roll = room_list_to_json(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
     assert [(node.node, node.rooms) for node in build_rooms_report(roll).nodes] == [
         ("n1", 1),
         ("n2", 0),

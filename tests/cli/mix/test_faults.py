@@ -18,9 +18,9 @@ from tests.tui.story import START
 from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
 from tui.cli.errors import CommandError
 from tui.cli.mix.timeline import Timeline, TimelineEvent
-from tui.engines.erlang.elixir.health.processes import describe_duplicates
+from tui.engines.erlang.elixir.health.processes import duplicate_name_findings
 from tui.engines.erlang.elixir.state import ApplicationState
-from tui.engines.erlang.launched import LaunchedAdapter, with_fault_advice
+from tui.engines.erlang.launched import LocalClusterAdapter, with_undo_fault_advice
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.keys import node_to_restart
 from tui.names import ScreenName
@@ -30,7 +30,7 @@ from tui.sources.poll_facts import PollDiffer
 
 A, B, C = NAMES = tuple(NodeId(f"n{number}@127.0.0.1") for number in (1, 2, 3))
 EVERY_US = 250_000
-INFO = replace(LaunchedAdapter.info, every_us=EVERY_US)
+INFO = replace(LocalClusterAdapter.info, every_us=EVERY_US)
 SPLIT = ((A, B), (C,))
 HORDE = Finding("views-differ", "The members of Shop.Carts differ", nodes=(A, B), subcode="horde")
 
@@ -70,7 +70,7 @@ class Run:
             self.now += EVERY_US
             poll = Poll(self.now, EVERY_US, rows, silent, INFO, findings)
             poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES), **fields)
-            poll = with_fault_advice(poll, set(), has_cut_links=len(sides) > 1)
+            poll = with_undo_fault_advice(poll, set(), has_cut_links=len(sides) > 1)
             self.timeline.observe(self._differ.diff(poll), poll, self.now)
 
     def lab(self, payload: Payload) -> None:
@@ -212,7 +212,7 @@ def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[o
     run.timeline.record_expected_processes(run.now)
     run.poll(((A, B),))
     run.poll(processes=(NamedProcess(":global", ":cart", host),))
-    assert run.timeline.checked_name_count == 1
+    assert run.timeline.checked_process_count == 1
     assert [(each.last_node, each.seconds) for each in run.timeline.outages.values()] == outages
 
 
@@ -221,7 +221,7 @@ def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[o
 def test_verdict_about_duplicates_names_the_node_that_is_cut_off(registry: str, count: int) -> None:
     states = {n: ApplicationState(frozenset(side) - {n}) for side in SPLIT for n in side}
     duplicates = {(registry, f":cart{n}"): (NAMES[n % 2], C) for n in range(count)}
-    run = split_run(tuple(finding for _, finding in describe_duplicates(states, duplicates)))
+    run = split_run(tuple(finding for _, finding in duplicate_name_findings(states, duplicates)))
     for size in ((120, 36), (80, 24)):
         assert C in run.screen("home", size).splitlines()[1]
 

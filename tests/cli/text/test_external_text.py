@@ -10,11 +10,11 @@ from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import HintCount
 from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
+from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, format_recoveries
 from tui.cli.text.ring import rings_json, rings_text
 from tui.cli.text.status import diagnosis_fingerprint, status_text, summary_lines
 from tui.cli.text.status_report import build_status
-from tui.status.health.restarts import restart_wait_reason
+from tui.status.health.restarts import reason_to_delay_restart
 from tui.status.state.observed import invalid_key_reason
 from tui.view.murmur3 import cassandra_token
 
@@ -70,11 +70,11 @@ def test_next_step_of_a_notice_is_printed() -> None:
 
 def test_rolling_restart_waits_for_pending_hints() -> None:
     cluster = cluster_with()
-    assert not restart_wait_reason(cluster.view, cluster.at)
+    assert not reason_to_delay_restart(cluster.view, cluster.at)
     cluster.overrides = {A: {"hints": (HintCount(B, 2, cluster.at),)}}
     cluster.poll(4)
     assert build_status(cluster.view, cluster.at).fine
-    assert B in restart_wait_reason(cluster.view, cluster.at)
+    assert B in reason_to_delay_restart(cluster.view, cluster.at)
 
 
 def test_watch_prints_a_new_next_step_but_not_a_new_count() -> None:
@@ -89,7 +89,7 @@ def test_nodes_in_the_same_stage_share_a_line() -> None:
     running = MeasuredStageStatus("Reconnect", "running", "", 1, 4, "links", 1, 0)
     waiting = replace(running, label="Catch up", state="waiting")
     recoveries = [RecoveryStatus(node, 1, [running, waiting], 0, []) for node in (B, A)]
-    (line,) = recovery_lines(recoveries)
+    (line,) = format_recoveries(recoveries)
     assert line == f"recovery of {A}, {B}: Reconnect (running, 2 of 8 links)."
 
 

@@ -13,7 +13,7 @@ from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,
-    expectation_job,
+    make_job_for_expectation,
 )
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.compare.simulated import ComparisonJob, simulate_and_evaluate
@@ -23,7 +23,7 @@ def held(expectation: Expectation, seeds: range) -> None:
     """Assert that enough seeds give an architecture's expected result, and print each deviation."""
     short: dict[int, list[str]] = {}
     for seed in seeds:
-        row = simulate_and_evaluate(expectation_job(expectation, seed))
+        row = simulate_and_evaluate(make_job_for_expectation(expectation, seed))
         if lacks := expectation.shortfalls(row):
             short[seed] = lacks
             print(f"seed {seed}: {'; '.join(lacks)} ({row.verdict})")
@@ -50,7 +50,7 @@ def test_guarantees_hold_under_any_fault_schedule(expectation: Expectation) -> N
 
 
 def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
-    orders = [expectation_job(EXPECTATIONS[1], seed) for seed in range(1, 13)]
+    orders = [make_job_for_expectation(EXPECTATIONS[1], seed) for seed in range(1, 13)]
     assert len({each.load for each in orders}) == len(orders)
     assert len({each.lasting_us for each in orders}) == len(orders)
 
@@ -61,7 +61,7 @@ def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
 @cache
 def split(architecture: str, seed: int) -> ArchitectureResult:
     expectation = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
-    row = simulate_and_evaluate(expectation_job(expectation, seed))
+    row = simulate_and_evaluate(make_job_for_expectation(expectation, seed))
     print(f"seed {seed}: {row.single}")
     return row
 

@@ -65,16 +65,18 @@ def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> N
 @pytest.mark.slow
 def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> None:
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
-    assert 0.7 < modulo.moved_fraction < 0.9  # Adding a fifth worker moves 80% of the keys.
-    assert 1 / 6 <= ring.moved_fraction < 0.25
+    assert (
+        0.7 < modulo.moved_replicas_fraction < 0.9
+    )  # Adding a fifth worker moves 80% of the keys.
+    assert 1 / 6 <= ring.moved_replicas_fraction < 0.25
     assert row("grow-5-to-6", "single").moved.replicas_moved == 0
     assert modulo.measures.lost_count == ring.measures.lost_count == 0
 
 
 @pytest.mark.slow
 def test_worker_restart_moves_keys_twice_under_modulo_hashing() -> None:
-    assert row("kill-one", "primary").moved_fraction > 1
-    assert row("kill-one", "masterless").moved_fraction == 0
+    assert row("kill-one", "primary").moved_replicas_fraction > 1
+    assert row("kill-one", "masterless").moved_replicas_fraction == 0
 
 
 @pytest.mark.slow

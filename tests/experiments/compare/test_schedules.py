@@ -14,8 +14,8 @@ from cluster.experiments.compare.schedules import (
     FOUNDERS,
     SCHEDULE_DESCRIPTIONS,
     WorkloadConfig,
+    generate_requests,
     plan_fault_schedule,
-    planned_requests,
     retarget_plan_to_master,
 )
 from cluster.sim.simulator import RandomStreams
@@ -75,7 +75,7 @@ def test_too_short_schedule_is_rejected() -> None:
 
 def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:
     load = WorkloadConfig()
-    found = planned_requests(RandomStreams(7).stream("wishes"), load, 100 * SECOND)
+    found = generate_requests(RandomStreams(7).stream("wishes"), load, 100 * SECOND)
     assert abs(len(found) / 100 - load.requests_per_s) < 2
     assert [planned.at for planned in found] == sorted(planned.at for planned in found)
     hot = [planned for planned in found if planned.key.startswith("h")]

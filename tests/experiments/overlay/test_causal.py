@@ -34,7 +34,7 @@ def history(
                     orders[name].receive(broadcast)
                     seen[name].add(broadcast.dot)
         dot = BroadcastId(name, sum(broadcast.dot.author == name for broadcast in broadcasts) + 1)
-        broadcast = orders[name].create_broadcast(dot, b"")
+        broadcast = orders[name].try_create_broadcast(dot, b"")
         assert broadcast is not None
         before[dot] = frozenset(seen[name])
         seen[name].add(dot)
@@ -60,7 +60,7 @@ def test_causal_order_survives_reordering_and_duplication(
                 assert before[free.dot] <= set(read)
                 read.append(free.dot)
     assert sorted(read) == sorted(broadcast.dot for broadcast in broadcasts)
-    assert order.waiting_count == 0
+    assert order.buffered_count == 0
 
 
 @given(turns)
@@ -77,14 +77,14 @@ def test_broadcast_lists_only_its_direct_dependencies(
 
 def test_reply_is_held_until_its_question_is_delivered() -> None:
     asker, answerer = (CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS[:2])
-    question = asker.create_broadcast(BroadcastId(AUTHORS[0], 1), b"why?")
+    question = asker.try_create_broadcast(BroadcastId(AUTHORS[0], 1), b"why?")
     assert question is not None
     answerer.receive(question)
-    answer = answerer.create_broadcast(BroadcastId(AUTHORS[1], 1), b"because")
+    answer = answerer.try_create_broadcast(BroadcastId(AUTHORS[1], 1), b"because")
     assert answer is not None
     reader = CausalDeliveryBuffer(READER, CausalConfig())
     assert reader.receive(answer) == []
-    assert reader.waiting_count == 1
+    assert reader.buffered_count == 1
     assert reader.receive(question) == [question, answer]
     assert reader.receive(answer) == "known"
 
@@ -101,7 +101,7 @@ def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig(waiting_max=2))
     broadcasts = [BroadcastMessage(BroadcastId(AUTHORS[0], number)) for number in range(1, 5)]
     assert [reader.receive(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
-    assert (reader.waiting_count, reader.refused) == (2, 1)
+    assert (reader.buffered_count, reader.refused) == (2, 1)
     assert reader.receive(broadcasts[0]) == [broadcasts[0]]
     assert reader.receive(broadcasts[1]) == broadcasts[1:]
 
@@ -117,7 +117,7 @@ def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
     writer = CausalDeliveryBuffer(AUTHORS[3], CausalConfig(after_max=1))
     for name in AUTHORS[:2]:
         writer.receive(BroadcastMessage(BroadcastId(name, 1)))
-    assert writer.create_broadcast(BroadcastId(AUTHORS[3], 1), b"") is None
+    assert writer.try_create_broadcast(BroadcastId(AUTHORS[3], 1), b"") is None
 
 
 def test_late_joiner_starts_from_the_given_version_vector() -> None:

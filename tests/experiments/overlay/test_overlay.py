@@ -40,16 +40,18 @@ def wave(world: OverlaySimulation, author: PeerId, us: int = 4 * SECOND) -> Broa
 def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(seed: int) -> None:
     print("seed", seed)
     world = grown(seed)
-    assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
+    assert (world.count_one_sided_links(), world.count_connected_components()) == (0, 1)
     assert len(world.links()) <= 3 * SMALL
     doomed = world.random.stream("doomed").sample(list(world.peers), SMALL * 3 // 10)
     world.kill(doomed)
     assert world.count_one_sided_links() > 0
     world.run(15 * SECOND)
-    assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
+    assert (world.count_one_sided_links(), world.count_connected_components()) == (0, 1)
     author = next(iter(world.peers))
     seen = wave(world, author)
-    assert seen.count_reached_by(seen.duration_us) == seen.live_peer_count == SMALL - len(doomed)
+    assert (
+        seen.count_peers_reached_by(seen.duration_us) == seen.live_peer_count == SMALL - len(doomed)
+    )
 
 
 @pytest.mark.slow
@@ -67,7 +69,7 @@ def test_broadcast_during_a_mass_failure_reaches_all_survivors(seed: int) -> Non
     world.publish(author)
     world.run(15 * SECOND)
     seen = recorder.finish("as they die")
-    assert seen.count_reached_by(seen.duration_us) == seen.live_peer_count
+    assert seen.count_peers_reached_by(seen.duration_us) == seen.live_peer_count
     assert seen.grafted
     assert all(seen.reached[peer] == NEVER for peer in seen.dead)
 
@@ -93,7 +95,7 @@ def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> No
     assert len(first.duplicates_us) > first.delivery_count
     for number in (0, 17, 60, 111):
         seen = wave(world, PeerId(f"p{number:04}"))
-        assert seen.count_reached_by(seen.duration_us) == SMALL
+        assert seen.count_peers_reached_by(seen.duration_us) == SMALL
         assert len(seen.duplicates_us) < 0.3 * seen.delivery_count
         assert seen.parent.count(NOBODY) == 1
         assert seen.most_sent <= 6
@@ -129,9 +131,9 @@ def test_broadcast_traces_are_determined_by_the_seed() -> None:
 
 def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = record_broadcast_traces(4, 60)
-    assert calm.count_reached_by(NEVER) == 0
-    assert calm.count_reached_by(0) == 1
-    assert calm.count_reached_by(calm.duration_us) == calm.live_peer_count == 60
+    assert calm.count_peers_reached_by(NEVER) == 0
+    assert calm.count_peers_reached_by(0) == 1
+    assert calm.count_peers_reached_by(calm.duration_us) == calm.live_peer_count == 60
     assert len(flood.duplicates_us) > 2 * len(calm.duplicates_us)
     assert disaster.tree == calm.parent
     assert after.live_peer_count == 42

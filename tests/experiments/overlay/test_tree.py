@@ -24,8 +24,8 @@ from cluster.experiments.overlay.messages import (
     PeerId,
     Prune,
     SendToPeer,
+    SetOverlayTimer,
     Shuffle,
-    WakeAt,
 )
 
 ME, A, B, C = (PeerId(name) for name in ("me", "a", "b", "c"))
@@ -53,7 +53,7 @@ def test_broadcast_is_delivered_pushed_eagerly_and_announced_lazily() -> None:
     assert mine.receive(EagerPush(second, 1), A, 7) == [
         SendToPeer(B, EagerPush(second, 2)),
         DeliverBroadcast(second, A, 1),
-        WakeAt(LAZY, 7 + CONFIG.lazy_period_us),
+        SetOverlayTimer(LAZY, 7 + CONFIG.lazy_period_us),
     ]
 
 
@@ -97,10 +97,12 @@ def test_missing_broadcast_is_requested_from_each_announcer_in_turn() -> None:
     mine = tree(A, B, C)
     mine.receive(Prune(), B, 0)
     dot = FIRST.dot
-    assert mine.receive(IHave((dot,)), B, 0) == [WakeAt((MISSING, dot), CONFIG.graft_after_us)]
+    assert mine.receive(IHave((dot,)), B, 0) == [
+        SetOverlayTimer((MISSING, dot), CONFIG.graft_after_us)
+    ]
     assert mine.receive(IHave((dot,)), C, 1) == []
     at = CONFIG.graft_after_us
-    again = WakeAt((MISSING, dot), at + CONFIG.graft_again_us)
+    again = SetOverlayTimer((MISSING, dot), at + CONFIG.graft_again_us)
     assert mine.on_timer((MISSING, dot), at) == [SendToPeer(B, Graft(dot)), again]
     assert B in mine.eager
     assert mine.on_timer((MISSING, dot), again.at)[0] == SendToPeer(C, Graft(dot))

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import HyParViewConfig
-from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
+from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, HyParViewMembership
 from cluster.experiments.overlay.messages import (
     AcceptLink,
     DropLink,
@@ -28,13 +28,13 @@ SMALL = HyParViewConfig(active_max=3, active_min=2, passive_max=5)
 A, B, C, D, E = (PeerId(name) for name in "abcde")
 
 
-def alone(config: HyParViewConfig = SMALL, seed: int = 1) -> PartialView:
-    view = PartialView(A, config, Random(seed))
+def alone(config: HyParViewConfig = SMALL, seed: int = 1) -> HyParViewMembership:
+    view = HyParViewMembership(A, config, Random(seed))
     view.start((), 0)
     return view
 
 
-def linked(view: PartialView, *peers: PeerId) -> PartialView:
+def linked(view: HyParViewMembership, *peers: PeerId) -> HyParViewMembership:
     for peer in peers:
         view.receive(RequestLink(1, high_priority=True), peer, 0)
     return view
@@ -118,7 +118,7 @@ def test_only_a_peer_without_neighbours_sends_a_high_priority_request() -> None:
 
 
 def test_isolated_peer_rejoins_through_its_contacts_at_a_limited_rate() -> None:
-    view = PartialView(A, SMALL, Random(1))
+    view = HyParViewMembership(A, SMALL, Random(1))
     view.start((B, C), 0)
     assert sent_messages([*view.on_link_lost(B, 1)]) == []
     ((contact, message),) = sent_messages([*view.on_timer(PROMOTE, 2)])

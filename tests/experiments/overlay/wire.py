@@ -8,7 +8,7 @@ from __future__ import annotations
 from random import Random
 
 from cluster.config import HyParViewConfig
-from cluster.experiments.overlay.hyparview import PartialView
+from cluster.experiments.overlay.hyparview import HyParViewMembership
 from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect, ViewMessage
 
 
@@ -19,7 +19,7 @@ class Table:
         self.rng = rng
         self.now = 0
         self.names = [PeerId(f"p{number}") for number in range(count)]
-        self.views = {name: PartialView(name, config, rng) for name in self.names}
+        self.views = {name: HyParViewMembership(name, config, rng) for name in self.names}
         self.lines: dict[tuple[PeerId, PeerId], list[ViewMessage | None]] = {}
         """Queues by sender and receiver. None marks a broken connection."""
         for number, name in enumerate(self.names):

@@ -9,7 +9,7 @@ from random import Random
 
 from cluster.encryption import Keyring
 from cluster.facts import DropReason
-from cluster.inputs import Received
+from cluster.inputs import PacketReceived
 from cluster.messages import Compound, Hello, Message, Packet, Ping
 from cluster.runtime.network import addresses
 from cluster.runtime.network.datagrams import UdpTransport
@@ -49,7 +49,7 @@ class Exchange:
 
     # --- Driver interface ----------------------------------------------------------------------
 
-    def arrived(self, packets: list[Received]) -> None:
+    def arrived(self, packets: list[PacketReceived]) -> None:
         assert all(each.size > 0 for each in packets)
         self.packets += [(each.packet.number, each.source) for each in packets]
         self.bodies += [each.packet.body for each in packets]

@@ -17,7 +17,7 @@ import pytest
 
 from cluster.api.client import PeerClient
 from cluster.encryption import Keyring
-from cluster.inputs import Requested, RequestId
+from cluster.inputs import RequestId, RequestReceived
 from cluster.messages import ClientCall, GetRequest, Hello, Packet, Refusal
 from cluster.runtime.network import addresses
 from cluster.runtime.network.clients import ClientConnection, ResponseReceiver
@@ -63,7 +63,7 @@ class FakeNode:
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], receiver: ResponseReceiver) -> None:
+    def ask(self, requests: list[RequestReceived], receiver: ResponseReceiver) -> None:
         self.waiting |= {request.id: receiver for request in requests}
         if self._at_once:
             self._answer_all()

@@ -85,7 +85,7 @@ async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
         send(first, traced=True)
         shared = [Compound(tuple(reads)), messages[3], Compound(tuple(written))]
         await soon(lambda: b.bodies == [first, *(shared if compound else messages), first])
-        sent = a.links.sent_bytes.take_counts()
+        sent = a.links.sent_bytes.take_bytes_by_message_type()
         assert sum(sent.values()) == b.bytes_in + len(b.bodies) * LENGTH_BYTES
         assert sent.keys() == {KINDS[type(each)] for each in (first, *messages)}
 

@@ -7,7 +7,7 @@ from threading import Event, Timer
 
 import pytest
 
-from cluster.inputs import NamesChanged
+from cluster.inputs import DnsChanged
 from cluster.runtime.network import names
 from cluster.runtime.network.addresses import BindError, format_address
 from cluster.runtime.network.names import (
@@ -66,10 +66,10 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
     advertised = names.ConfiguredAddresses("me:1", "me:2", ("all:1",))
     first = await resolve_own_addresses(advertised, pytest.fail)
-    assert first == NamesChanged(
+    assert first == DnsChanged(
         (Address("10.0.0.1:1"), Address("10.0.0.2:1")), Address("10.0.0.1:1"), Address("10.0.0.1:2")
     )
-    news: list[NamesChanged] = []
+    news: list[DnsChanged] = []
     following = asyncio.create_task(watch_dns_changes(advertised, first, news.append))
     service.hosts = {"me": ("10.0.0.3", "10.0.0.1"), "all": ()}
     await asyncio.sleep(0.05)
@@ -77,7 +77,7 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     service.hosts = {"me": ("10.0.0.3",), "all": ("10.0.0.9",)}
     await soon(lambda: news)
     assert news == [
-        NamesChanged((Address("10.0.0.9:1"),), Address("10.0.0.3:1"), Address("10.0.0.3:2"))
+        DnsChanged((Address("10.0.0.9:1"),), Address("10.0.0.3:1"), Address("10.0.0.3:2"))
     ]
     following.cancel()
 

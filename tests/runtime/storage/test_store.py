@@ -439,7 +439,7 @@ def test_epochs_rise_from_boot_to_boot(tmp_path: Path) -> None:
 def test_raised_epoch_persists_across_a_restart(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     later = store.epoch + 30 * 86_400_000
-    store.record_used_epoch(later)
+    store.record_used_boot_epoch(later)
     store.close()
     again = Store(tmp_path, "n1", "test", 64)
     assert again.epoch == later + 1

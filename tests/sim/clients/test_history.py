@@ -8,7 +8,7 @@ from typing import Any
 from cluster.analysis.exports import export_elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
-from cluster.sim.clients.keys import KeyLog, jepsen_history
+from cluster.sim.clients.keys import KeyOperationLog, jepsen_history
 from cluster.sim.options import options_from_seed
 from cluster.sim.trial import Trial
 from cluster.values.crdt import CounterAdd, SetAdd, Update
@@ -36,7 +36,7 @@ def test_exported_history_contains_every_operation() -> None:
 
 
 def test_reads_of_typed_values_are_exported_as_plain_values() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     changes: list[tuple[OperationKind, str, Update]] = [
         ("count", "c", CounterAdd(3)),
         ("add", "s", SetAdd(("x",))),
@@ -60,7 +60,7 @@ def test_reads_of_typed_values_are_exported_as_plain_values() -> None:
 
 
 def test_read_exports_siblings_as_a_list_and_an_absent_key_as_null() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     one = put(EMPTY, {}, "n1", b"a", "", 1)
     two = put(one, {}, "n2", b"b", "", 1)
     gone = put(two, two.context, "n1", None, "", 1)
@@ -73,7 +73,7 @@ def test_read_exports_siblings_as_a_list_and_an_absent_key_as_null() -> None:
 
 
 def test_client_gets_a_new_process_number_after_a_timeout() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     lost = history.begin_operation(1, "write", "k", 10)
     history.end(lost, "maybe", 20)
     after = history.begin_operation(1, "write", "k", 30)

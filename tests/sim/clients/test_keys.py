@@ -6,7 +6,7 @@ from cluster.analysis.history import ClientOperation
 from cluster.analysis.linearizability.check import check_linearizable
 from cluster.config import DEMO, MS, SECOND
 from cluster.messages import PutRequest
-from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, KeyLog
+from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, KeyOperationLog
 from cluster.sim.invariants.durability import HistoryInvariant
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import World
@@ -55,7 +55,7 @@ def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:
 
 
 def test_observed_tombstones_and_values_map_to_their_operations() -> None:
-    log = KeyLog()
+    log = KeyOperationLog()
     first = log.begin_operation(1, "write", "r1", 10)
     delete = log.begin_operation(1, "delete", "r1", 20, read=versions(first.value.encode()))
     log.begin_operation(1, "write", "r2", 25)
@@ -64,7 +64,7 @@ def test_observed_tombstones_and_values_map_to_their_operations() -> None:
 
 
 def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() -> None:
-    log = KeyLog(kept_max=1)
+    log = KeyOperationLog(kept_max=1)
     first, second, open_ = (log.begin_operation(1, "write", "r1", at) for at in (1, 2, 3))
     log.end(second, "ok", 4)
     assert log.complete
@@ -76,6 +76,6 @@ def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() ->
 
 
 def test_logged_operation_converts_to_a_plain_client_operation() -> None:
-    op = KeyLog().begin_operation(1, "count", "c1", 10, amount=3)
-    assert type(op.as_base_operation()) is ClientOperation
-    assert op.as_base_operation().value == "3"
+    op = KeyOperationLog().begin_operation(1, "count", "c1", 10, amount=3)
+    assert type(op.without_subclass_fields()) is ClientOperation
+    assert op.without_subclass_fields().value == "3"

@@ -17,8 +17,8 @@ from cluster.sim.interactive.links import (
     DEFAULT_SETUP,
     MAY_DIFFER,
     RANGES,
-    LinkError,
     ReplayLink,
+    ReplayLinkError,
     format_link,
     parse_link,
     replay_notice_text,
@@ -134,7 +134,7 @@ def test_a_request_can_use_a_node_that_joins_later() -> None:
     ids=lambda text: text[:30],
 )  # fmt: skip
 def test_a_link_beyond_the_limits_is_rejected(text: str) -> None:
-    with pytest.raises(LinkError):
+    with pytest.raises(ReplayLinkError):
         parse_link(text)
 
 
@@ -146,7 +146,7 @@ def test_any_text_gives_a_link_or_a_printable_error(prefix: str, text: str) -> N
     message = ""
     try:
         parse_link(f"#{prefix}{text}")
-    except LinkError as error:
+    except ReplayLinkError as error:
         message = str(error)
     assert message.isprintable()
 

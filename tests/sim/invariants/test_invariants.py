@@ -20,7 +20,7 @@ from cluster.facts import (
     RingChanged,
 )
 from cluster.messages import WriteResponse
-from cluster.sim.clients.keys import KeyLog
+from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
 from cluster.sim.invariants.durability import (
@@ -60,10 +60,10 @@ class Injected:
 
 
 def judged(
-    made: World | None = None, log: KeyLog | None = None, *, lost: bool = False
+    made: World | None = None, log: KeyOperationLog | None = None, *, lost: bool = False
 ) -> InvariantContext:
     return InvariantContext(
-        made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, failure_free=True
+        made or World(1, DEMO), log or KeyOperationLog(), Injected(lost), 2, failure_free=True
     )
 
 
@@ -257,7 +257,7 @@ def test_superseded_value_that_remains_a_sibling_is_detected() -> None:
 # --- survival of acknowledged writes --------------------------------------------------------------
 
 
-def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
+def acknowledged(history: KeyOperationLog, *, saw: Versions = EMPTY) -> bytes:
     op = history.begin_operation(1, "write", KEY, 0, read=saw)
     history.end(op, "ok", 1)
     op.acked_by = (N1, N2)
@@ -266,7 +266,7 @@ def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
 
 @cache
 def lose_a_write_at_one_node() -> InvariantBrokenError:
-    history = KeyLog()
+    history = KeyOperationLog()
     acknowledged(history)
     invariant = WriteSurvivalInvariant(judged(log=history))
     return finds("survival", lambda: invariant.check_key(KEY, EMPTY, "n3"))
@@ -279,7 +279,7 @@ def test_lost_acknowledged_write_is_detected() -> None:
 
 
 def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     acknowledged(history)
     blind = acknowledged(history)
     final = Versions({"n1.1.1": 1, "n2.1.1": 1}, (sibling(blind, "n2.1.1"),))
@@ -288,7 +288,7 @@ def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
 
 
 def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     first = acknowledged(history)
     second = acknowledged(history, saw=held(sibling(first)))
     third = acknowledged(history, saw=held(sibling(second, "n2.1.1")))
@@ -296,7 +296,7 @@ def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
 
 
 def test_write_whose_replicas_were_all_destroyed_is_excused_and_counted() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     acknowledged(history)
     invariant = WriteSurvivalInvariant(judged(log=history, lost=True))
     invariant.check_key(KEY, EMPTY, "n3")
@@ -304,7 +304,7 @@ def test_write_whose_replicas_were_all_destroyed_is_excused_and_counted() -> Non
 
 
 def test_resurrected_value_is_detected() -> None:
-    history = KeyLog()
+    history = KeyOperationLog()
     value = acknowledged(history)
     delete = history.begin_operation(1, "delete", KEY, 0, read=held(sibling(value)))
     history.end(delete, "ok", 1)
@@ -319,7 +319,7 @@ def test_resurrected_value_is_detected() -> None:
 
 @cache
 def lose_a_write_from_the_history() -> InvariantBrokenError:
-    history = KeyLog()
+    history = KeyOperationLog()
     acknowledged(history)
     invariant = HistoryInvariant(judged(log=history))
     error = finds("judged", lambda: invariant.check_final_state({KEY: EMPTY}))
@@ -336,7 +336,7 @@ def test_history_check_detects_a_lost_write_unless_its_disks_were_destroyed() ->
 
 @cache
 def show_an_unwritten_value() -> InvariantBrokenError:
-    history = KeyLog()
+    history = KeyOperationLog()
     value = acknowledged(history)
     invariant = HistoryInvariant(judged(log=history))
     invariant.check_final_state({KEY: held(sibling(value))})
@@ -384,18 +384,18 @@ def test_missing_or_unclosed_incident_is_detected() -> None:
     made = world(3)
     invariant = IncidentInvariant(judged(made))
     made.watchers.append(invariant.on_fact)
-    finds("detection", lambda: invariant.check_detection("n3", made.now, SECOND))
+    finds("detection", lambda: invariant.check_crash_detected("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
     # The kill is only reported, so the node keeps running and is never detected as dead.
     made.run(made.now + 2 * SECOND)
-    finds("detection", lambda: invariant.check_detection("n3", killed_at, SECOND))
+    finds("detection", lambda: invariant.check_crash_detected("n3", killed_at, SECOND))
 
 
 @cache
 def serve_a_missing_key() -> InvariantBrokenError:
     made = world(3)
-    history = KeyLog()
+    history = KeyOperationLog()
     op = history.begin_operation(1, "write", KEY, made.now - 5 * SECOND)
     history.end(op, "ok", made.now - 4 * SECOND)
     invariant = OwnerHasDataInvariant(judged(made, history))

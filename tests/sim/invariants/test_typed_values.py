@@ -9,7 +9,7 @@ import pytest
 from cluster.analysis.history import OperationKind
 from cluster.config import DataConfig
 from cluster.messages import ReadResponse
-from cluster.sim.clients.keys import KeyLog, KeyOperation
+from cluster.sim.clients.keys import KeyOperation, KeyOperationLog
 from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
 from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update
@@ -39,7 +39,7 @@ class Story:
     """
 
     def __init__(self, *, lost: bool = False) -> None:
-        self.history = KeyLog()
+        self.history = KeyOperationLog()
         self.invariant = CrdtValueInvariant(judged(log=self.history, lost=lost))
 
     def did(

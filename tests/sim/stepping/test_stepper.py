@@ -15,7 +15,7 @@ import pytest
 
 from cluster.config import SECOND, ArchitectureName
 from cluster.effects import Send
-from cluster.inputs import Input, LinkClosed, Received
+from cluster.inputs import Input, LinkClosed, PacketReceived
 from cluster.messages import KINDS, Refusal, WriteResponse
 from cluster.node import Node
 from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
@@ -280,7 +280,7 @@ class Witness:
                 statements += 1
         if match := re.match(r"You delivered the (forward|[\w-]+)(?:ed request)? from (n\d) to (n\d)", sentence):  # fmt: skip
             name, event = self.inputs[0]
-            assert isinstance(event, Received)
+            assert isinstance(event, PacketReceived)
             assert (event.packet.sender, name) == (match[2], match[3]), sentence
             assert KINDS[type(event.packet.body)] in WIRE_NAMES[match[1]], sentence
             statements += 1

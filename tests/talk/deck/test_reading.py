@@ -9,6 +9,7 @@ from talk.deck.model import (
     Act,
     Block,
     ClusterSpec,
+    CueTrigger,
     DeckClaim,
     Diagram,
     Freeze,
@@ -17,7 +18,6 @@ from talk.deck.model import (
     Say,
     Show,
     Sleep,
-    Trigger,
     Wait,
 )
 from talk.deck.parser import open_deck
@@ -112,7 +112,7 @@ def test_complete_slide_is_parsed() -> None:
 
 def test_cue_steps_are_parsed_in_order() -> None:
     first, second = read(WHOLE).slides[1].cues
-    assert first.trigger == Trigger()
+    assert first.trigger == CueTrigger()
     assert (first.alias, second.alias) == ("die", "over")
     assert first.steps == (
         Act("kill", ("n4",), 27),
@@ -126,7 +126,7 @@ def test_cue_steps_are_parsed_in_order() -> None:
         Sleep(250_000, 33),
         Hold(34),
     )
-    assert second.trigger == Trigger(
+    assert second.trigger == CueTrigger(
         "at", predicate=Predicate("deaths", (), "=", ALL, "deaths = all")
     )
 
@@ -188,14 +188,14 @@ def test_every_picture_kind_is_parsed(name: str) -> None:
 @pytest.mark.parametrize(
     ("written", "meant"),
     [
-        ("on enter", Trigger("enter")),
-        ("on key", Trigger("key")),
-        ("after 1.5s", Trigger("after", delay_us=1_500_000)),
-        ("on after 2min", Trigger("after", delay_us=120_000_000)),
-        ("at views = 1", Trigger("at", predicate=Predicate("views", (), "=", 1.0, "views = 1"))),
+        ("on enter", CueTrigger("enter")),
+        ("on key", CueTrigger("key")),
+        ("after 1.5s", CueTrigger("after", delay_us=1_500_000)),
+        ("on after 2min", CueTrigger("after", delay_us=120_000_000)),
+        ("at views = 1", CueTrigger("at", predicate=Predicate("views", (), "=", 1.0, "views = 1"))),
     ],
 )
-def test_all_four_cue_triggers_are_parsed(written: str, meant: Trigger) -> None:
+def test_all_four_cue_triggers_are_parsed(written: str, meant: CueTrigger) -> None:
     for alias in ("", "later"):
         line = f"{written} as {alias}" if alias else written
         (cue,) = read(fenced("cue", f"{line}\nhold")).slides[0].cues

@@ -15,7 +15,7 @@ from talk.deck.model import Diagram, line_text
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.card import paginate
 from talk.learn.card_text import card_sections, outcome_paragraphs
-from talk.learn.check import has_passed, report_lines, run_lesson
+from talk.learn.check import format_step_results, has_passed, run_lesson
 from talk.learn.lesson import Lesson, manual_page_name, open_lessons, read_lesson
 from talk.learn.live import LiveLessonBackend
 from talk.learn.screen import StepDiagram, paint_step_diagram
@@ -25,7 +25,7 @@ from talk.pictures.slide import DiagramData
 from tests.talk.learn.support import short_lesson
 from tui.cli.manual_pages import page_files
 from tui.draw.frame import Frame
-from tui.draw.node_layout import overlaps
+from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
@@ -56,7 +56,7 @@ def assert_card_fits(state: LessonState, pages_max: int) -> None:
 @each_of(LESSONS)
 async def test_lesson_passes_in_the_simulator_and_fits_80_columns(lesson: Lesson) -> None:
     state = await run_lesson(lesson, SimulatedLessonBackend(1))
-    assert has_passed(state), "\n".join(report_lines(state))
+    assert has_passed(state), "\n".join(format_step_results(state))
     for index, step in enumerate(lesson.steps):
         state.shown, state.showing_result = index, False
         assert_card_fits(state, pages_max=1)
@@ -160,7 +160,7 @@ async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes
 
     state = await run_lesson(LESSONS[number - 1], backend, on_tick=wait_once)
     assert waited
-    assert has_passed(state), "\n".join(report_lines(state))
+    assert has_passed(state), "\n".join(format_step_results(state))
 
 
 @pytest.mark.real
@@ -168,7 +168,7 @@ async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes
 @each_of(lesson for lesson in LESSONS if not lesson.needs_simulator)
 async def test_lesson_passes_on_real_nodes(lesson: Lesson) -> None:
     state = await run_lesson(lesson, LiveLessonBackend(1))
-    assert has_passed(state), "\n".join(report_lines(state))
+    assert has_passed(state), "\n".join(format_step_results(state))
 
 
 async def test_example_in_the_manual_passes() -> None:
@@ -188,7 +188,7 @@ async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead(
     assert "1 or none up" in frame.lines()[-1]
     nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]
     assert len(nodes) == 5
-    assert not any(overlaps(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"
+    assert not any(overlaps_any(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"
     ring = Diagram("ring", options={"key": "cap", "beside": "cat", "panel": "address"})
     frame, picture = Frame(80, 11), StepDiagram(ring, {}, DiagramData())
     paint_step_diagram(frame, Scene(view, view.at, followed_key="cap"), Box(0, 0, 80, 11), picture)

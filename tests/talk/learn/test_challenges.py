@@ -79,7 +79,7 @@ async def test_solution_completes_the_challenge_and_a_near_miss_does_not(number:
     solution, failure = ATTEMPTS[number]
     assert (await play(number, solution)).is_complete
     failed = await play(number, failure)
-    assert failed.has_open_challenge
+    assert failed.has_unsolved_challenge
     assert failed.has_failed_challenge == (number in (11, 14))
 
 

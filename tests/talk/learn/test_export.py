@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from talk.learn.backends import SimulatedLessonBackend
-from talk.learn.export import render_page
-from talk.learn.recorder import FrameRowStore, record_lesson
+from talk.learn.export import render_lessons_html
+from talk.learn.recorder import SvgRowStore, record_lesson
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.learn.support import TEXT, run_command, short_lesson
 
@@ -37,9 +37,11 @@ def test_exported_page_links_only_to_itself(tmp_path: Path) -> None:
 @pytest.mark.real
 @pytest.mark.slow
 async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> None:
-    library, path = FrameRowStore(), tmp_path / "page.html"
+    library, path = SvgRowStore(), tmp_path / "page.html"
     recorded = await record_lesson(short_lesson(), SimulatedLessonBackend(1), library, 1)
-    await asyncio.to_thread(path.write_text, render_page([recorded], library, real_processes=False))
+    await asyncio.to_thread(
+        path.write_text, render_lessons_html([recorded], library, real_processes=False)
+    )
     step = "document.getElementById('lesson-1-2')"
     async with chromium(tmp_path) as browser:
         for size, phone in (((1280, 800), False), ((390, 844), True)):

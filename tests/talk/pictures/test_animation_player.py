@@ -8,7 +8,7 @@ from cluster.experiments.overlay.simulation import record_broadcast_traces
 from talk.deck.model import Diagram
 from talk.deck.vocabulary import LIVES, WAVES
 from talk.pictures.animations import KIND, AnimationPlayer
-from talk.pictures.overlay import DRAWN_US, PARTS, paint_mesh
+from talk.pictures.overlay import DRAWN_US, PARTS, paint_full_mesh
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_known_roles
 from tui.glyphs import SETS
@@ -59,7 +59,7 @@ def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
 def test_a_full_mesh_fits_every_size() -> None:
     for width, height in ((1, 1), (30, 6), (60, 32), (71, 5), (72, 4), (120, 36)):
         for glyphs in SETS:
-            frame = paint_mesh(50, 2_000_000, width, height, glyphs=glyphs)
+            frame = paint_full_mesh(50, 2_000_000, width, height, glyphs=glyphs)
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
             assert_known_roles(frame)
 

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.facts import WorkloadCounted
 from talk.pictures.big_font import render_large_text
-from talk.pictures.phone import CHOICES, GOT_IT, WORD, paint_phone
+from talk.pictures.phone import CHOICES, GOT_IT, WORD, paint_quiz_player_phone
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 28), (74, 18)])
@@ -18,18 +18,18 @@ def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> N
         acknowledged=5_000, maybe=0, failed=0, unreadable=0, audited=1_000, interval_us=1,
         attempts=1, successes=1,
     )  # fmt: skip
-    text = "\n".join(paint_phone(load, width, height).lines())
+    text = "\n".join(paint_quiz_player_phone(load, width, height).lines())
     assert "lost, of 1,000 answers read back" in text
     assert GOT_IT in text
     assert all(
         row.rstrip() in text for row in render_large_text("0", 60, WORD) or ["nothing is drawn"]
     )
-    before = "\n".join(paint_phone(None, width, height).lines())
+    before = "\n".join(paint_quiz_player_phone(None, width, height).lines())
     assert "answers" not in before
 
 
 @pytest.mark.parametrize("height", range(6, 30))
 def test_phone_uses_the_terminal_font_at_every_height(height: int) -> None:
-    text = "\n".join(paint_phone(None, 74, height).lines())
+    text = "\n".join(paint_quiz_player_phone(None, 74, height).lines())
     assert all(f" {label} " in text for label in (*CHOICES, GOT_IT))
     assert not set(text) & set("▀▄█")

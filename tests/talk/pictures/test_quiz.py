@@ -12,7 +12,7 @@ from talk.pictures.appendix import (
     CODE_MIN,
     QUIZ_ANIMATION_US,
     handler_source_excerpts,
-    paint_quiz,
+    paint_concurrency_models,
     simulate_quiz,
 )
 from talk.pictures.slide import DiagramData, render_diagram
@@ -26,7 +26,7 @@ QUIZ = simulate_quiz(7)
 @pytest.mark.parametrize(("width", "height"), [(116, 26), (74, 14), (56, 14)])
 @pytest.mark.wording
 def test_midpoint_matches_the_golden_frame(width: int, height: int) -> None:
-    frame = paint_quiz(QUIZ, QUIZ_ANIMATION_US * 2 // 5, width, height)
+    frame = paint_concurrency_models(QUIZ, QUIZ_ANIMATION_US * 2 // 5, width, height)
     assert_golden(f"quiz-{width}x{height}", frame)
 
 
@@ -37,14 +37,15 @@ def test_each_code_excerpt_fits_its_column() -> None:
         assert 5 <= len(lines) <= 11
         assert lines[0].startswith("def heart(")
         assert all(len(line) <= CODE_MIN and "self" not in line for line in lines)
-    text = "\n".join(paint_quiz(QUIZ, 0, 116, 26).lines())
+    text = "\n".join(paint_concurrency_models(QUIZ, 0, 116, 26).lines())
     assert all(line in text for lines in handler_source_excerpts() for line in lines)
 
 
 @pytest.mark.wording
 def test_all_three_implementations_end_with_the_right_score() -> None:
     end, later = (
-        paint_quiz(QUIZ, us, 74, 14).lines() for us in (QUIZ_ANIMATION_US, 9 * QUIZ_ANIMATION_US)
+        paint_concurrency_models(QUIZ, us, 74, 14).lines()
+        for us in (QUIZ_ANIMATION_US, 9 * QUIZ_ANIMATION_US)
     )
     assert end == later
     text = "\n".join(end)
@@ -66,7 +67,7 @@ def test_points_only_grow() -> None:
 def test_picture_renders_at_any_size(glyphs: str) -> None:
     for width, height in ((1, 1), (12, 40), (40, 6), (74, 9), (114, 16), (200, 60)):
         for shown_us in (-1, 0, 1, QUIZ_ANIMATION_US // 2, 10**9):
-            frame = paint_quiz(QUIZ, shown_us, width, height, glyphs=glyphs)  # type: ignore[arg-type]
+            frame = paint_concurrency_models(QUIZ, shown_us, width, height, glyphs=glyphs)  # type: ignore[arg-type]
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
             assert_known_roles(frame)
             if glyphs == "ascii":

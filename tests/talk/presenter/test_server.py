@@ -14,7 +14,7 @@ from talk.presenter.server import (
     CONNECTIONS_MAX,
     KEYS_PER_SECOND_MAX,
     VIEWS_MAX,
-    NotesError,
+    PresenterViewError,
     PresenterViewServer,
     generate_token,
 )
@@ -218,10 +218,10 @@ async def test_views_are_closed_when_the_talk_ends() -> None:
 async def test_port_in_use_raises_a_notes_error() -> None:
     async with served() as (notes, hand):
         with pytest.raises(
-            NotesError, match=f"cannot serve the notes at 127.0.0.1:{port_of(notes)}"
+            PresenterViewError, match=f"cannot serve the notes at 127.0.0.1:{port_of(notes)}"
         ):
             await PresenterViewServer(hand.performance, hand).start("127.0.0.1", port_of(notes))
-        with pytest.raises(NotesError, match="out of range"):
+        with pytest.raises(PresenterViewError, match="out of range"):
             await PresenterViewServer(hand.performance, hand).start("127.0.0.1", 70_000)
 
 

@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestServer
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from talk.presenter.server import NotesError
+from talk.presenter.server import PresenterViewError
 from talk.presenter.terminal.app import PresenterApp
 from talk.presenter.terminal.connection import TOKEN_REJECTED, connection_from_url
 from talk.presenter.terminal.layout import paint_presenter_view
@@ -120,7 +120,7 @@ async def test_ascii_pictures_are_ascii() -> None:
     ],
 )
 def test_url_without_a_token_is_rejected(address: str) -> None:
-    with pytest.raises(NotesError, match="token="):
+    with pytest.raises(PresenterViewError, match="token="):
         connection_from_url(address)
 
 

@@ -18,7 +18,7 @@ from cluster.sim.simulator import START
 from talk.site import build, manual, precompile, vendor
 from talk.site.output import RECORD, write_site
 from talk.site.runtime import ROOT
-from talk.site.vendor import PinnedPackage, fetch_package, read_pins
+from talk.site.vendor import PinnedPackage, fetch_package, read_pinned_packages
 from tui.cli.errors import CommandError
 from tui.scene import Scene, format_clock
 from tui.view.model import ClusterView
@@ -31,7 +31,7 @@ def contents(directory: Path) -> dict[str, bytes]:
 
 def test_the_browser_gets_the_locked_version_of_each_wheel() -> None:
     locked = dict(re.findall(r"(?m)^([\w-]+)==(\S+)", (ROOT / "requirements.lock").read_text()))
-    wheels = {pin.name: pin.version for pin in read_pins() if pin.tool == "pip"}
+    wheels = {pin.name: pin.version for pin in read_pinned_packages() if pin.tool == "pip"}
     assert wheels == {name: locked[name] for name in wheels}
 
 

@@ -1,4 +1,4 @@
-"""Builders of slide decks, and a fake environment for the `Director`, the state machine that runs a
+"""Builders of slide decks, and a fake environment for the `DeckRunner`, the state machine that runs a
 deck. The environment records and completes the director's commands.
 """
 
@@ -7,17 +7,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.config import MS, SECOND
-from talk.deck.model import Act, ClusterSpec, Cue, Deck, Diagram, Predicate, Slide, Step, Trigger
+from talk.deck.model import Act, ClusterSpec, Cue, CueTrigger, Deck, Diagram, Predicate, Slide, Step
 from talk.stage.director import (
-    Director,
+    DeckRunner,
     PerformAction,
     PrepareCluster,
     StageCommand,
-    StageStatus,
     SwitchToRecording,
+    TimeAndState,
 )
 
-KEY = Trigger("key")
+KEY = CueTrigger("key")
 
 
 def deck(*slides: Slide) -> Deck:
@@ -33,9 +33,9 @@ def slide(
     return Slide(number, f"slide {number}", steps=steps, cues=cues, need=need, diagrams=lives)
 
 
-def cue(*steps: Step, on: Trigger | None = None, alias: str = "") -> Cue:
+def cue(*steps: Step, on: CueTrigger | None = None, alias: str = "") -> Cue:
     """Return a sequence of scripted actions (a cue). By default, it starts when its slide opens."""
-    return Cue(on or Trigger("enter"), steps, alias)
+    return Cue(on or CueTrigger("enter"), steps, alias)
 
 
 def so(name: str) -> Predicate:
@@ -44,12 +44,12 @@ def so(name: str) -> Predicate:
 
 
 class Board:
-    """A test harness for `Director`, with a fake clock, a set of conditions that are currently
+    """A test harness for `DeckRunner`, with a fake clock, a set of conditions that are currently
     true, and a log of the commands that the director returned.
     """
 
     def __init__(self, slide_deck: Deck, *, unattended: bool = False) -> None:
-        self.director = Director(slide_deck, unattended=unattended)
+        self.director = DeckRunner(slide_deck, unattended=unattended)
         self.now = 1_000 * SECOND
         self.true: set[str] = set()
         self.orders: list[StageCommand] = []
@@ -57,9 +57,9 @@ class Board:
         self.stands: str | None = None
 
     @property
-    def moment(self) -> StageStatus:
-        """The input for `Director`: the current time and the conditions that are true."""
-        return StageStatus(
+    def moment(self) -> TimeAndState:
+        """The input for `DeckRunner`: the current time and the conditions that are true."""
+        return TimeAndState(
             self.now,
             lambda predicate: predicate.measure in self.true,
             self.stretch,
@@ -67,7 +67,7 @@ class Board:
         )
 
     def take(self, orders: Sequence[StageCommand]) -> None:
-        """Record the commands that `Director` returned."""
+        """Record the commands that `DeckRunner` returned."""
         self.orders += orders
 
     def go(self, place: int = 0) -> None:
@@ -92,7 +92,7 @@ class Board:
         self.take(self.director.tick(self.moment))
 
     def prepared(self, error: str = "") -> None:
-        """Notify `Director` that the cluster has started or, if `error` is given, that it failed to
+        """Notify `DeckRunner` that the cluster has started or, if `error` is given, that it failed to
         start.
         """
         self.take(self.director.on_cluster_prepared(self.moment, error))
@@ -119,14 +119,14 @@ class Board:
 
     @property
     def acts(self) -> list[str]:
-        """The cluster actions, such as `kill n4`, that `Director` has requested so far, in order."""
+        """The cluster actions, such as `kill n4`, that `DeckRunner` has requested so far, in order."""
         return [
             " ".join((o.act.verb, *o.act.args)) for o in self.orders if isinstance(o, PerformAction)
         ]
 
     @property
     def prepares(self) -> list[PrepareCluster]:
-        """The commands with which `Director` has requested a cluster."""
+        """The commands with which `DeckRunner` has requested a cluster."""
         return [order for order in self.orders if isinstance(order, PrepareCluster)]
 
     @property

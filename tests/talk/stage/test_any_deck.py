@@ -13,6 +13,7 @@ from talk.deck.model import (
     Act,
     ClusterSpec,
     Cue,
+    CueTrigger,
     Deck,
     Diagram,
     Freeze,
@@ -22,7 +23,6 @@ from talk.deck.model import (
     Sleep,
     Slide,
     Step,
-    Trigger,
     Wait,
 )
 from talk.stage.director import SKIP_CONFIRM_US
@@ -43,10 +43,10 @@ STEPS: st.SearchStrategy[Step] = st.one_of(
     st.builds(Sleep, TIMES),
 )
 TRIGGERS = st.one_of(
-    st.just(Trigger("enter")),
-    st.just(Trigger("key")),
-    st.builds(Trigger, st.just("after"), TIMES),
-    st.builds(Trigger, st.just("at"), st.just(0), PREDICATES),
+    st.just(CueTrigger("enter")),
+    st.just(CueTrigger("key")),
+    st.builds(CueTrigger, st.just("after"), TIMES),
+    st.builds(CueTrigger, st.just("at"), st.just(0), PREDICATES),
 )
 CUES = st.builds(Cue, TRIGGERS, st.lists(STEPS, max_size=6).map(tuple), st.sampled_from(("", "x")))
 NEEDS = st.none() | st.builds(ClusterSpec, nodes=st.integers(1, 3), fresh=st.booleans())

@@ -18,7 +18,7 @@ from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
-from tui.screens.panels.followed import replayed_trace_and_step
+from tui.screens.panels.followed import playing_trace_and_rows_played
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
 
@@ -43,11 +43,11 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
     seconds = [0.0]
     app = stage(lambda: seconds[0])
     app.performance.director.preparing = True
-    assert not app.stage_scene().slow_start, "a reused cluster is ready immediately"
+    assert not app.slide_scene().slow_start, "a reused cluster is ready immediately"
     seconds[0] = 1.0
-    assert app.stage_scene().slow_start
+    assert app.slide_scene().slow_start
     app.performance.director.preparing = False
-    assert not app.stage_scene().slow_start
+    assert not app.slide_scene().slow_start
 
 
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
@@ -66,11 +66,11 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         await backend.pass_time(60 * SECOND)
         performance.tick()
         assert backend.stands == "kill n2"
-        story, rows_before = replayed_trace_and_step(app.stage_scene().scene)
+        story, rows_before = playing_trace_and_rows_played(app.slide_scene().scene)
         assert story is not None
         assert operation_kind(story) == "put"
         seconds[0] += 30
-        _, rows_after = replayed_trace_and_step(app.stage_scene().scene)
+        _, rows_after = playing_trace_and_rows_played(app.slide_scene().scene)
         assert rows_before < rows_after == len(sequence_diagram_of(story, performance.view).rows)
     finally:
         await performance.stop()
@@ -90,9 +90,9 @@ async def test_question_mark_opens_the_question_list_and_back_closes_it() -> Non
     )
     async with app.run_test(size=(80, 24)) as pilot:
         await pilot.press("question_mark", "down", "down")
-        assert (len(app.stage_scene().questions), app.stage_scene().chosen) == (2, 2)
+        assert (len(app.slide_scene().questions), app.slide_scene().chosen) == (2, 2)
         await pilot.press("left")
-        assert not app.stage_scene().questions
+        assert not app.slide_scene().questions
         assert app.performance.director.place == 0
         await pilot.press("question_mark", "2", "enter")
         assert app.performance.director.slide.question == 2

@@ -15,8 +15,8 @@ from cluster.values.members import NodeId
 from cluster.values.rooms import Token
 from talk.deck.model import ALL, ClaimTimingRule, DeckClaim, Predicate, Relation, Slide
 from talk.stage.claims import (
+    ClaimEvaluator,
     ClaimResult,
-    SlideClaims,
     claim_as_json,
     describe_predicate,
     format_claim,
@@ -44,8 +44,8 @@ def claim(
     return DeckClaim("rooms crash", predicate, when, alias, within_us)
 
 
-def slide_claims(*claims: DeckClaim) -> SlideClaims:
-    return SlideClaims(Slide(1, claims=claims), VIEW, BEGAN)
+def slide_claims(*claims: DeckClaim) -> ClaimEvaluator:
+    return ClaimEvaluator(Slide(1, claims=claims), VIEW, BEGAN)
 
 
 # Each tick is (time since the previous tick, number of room crashes, slowdown factor).
@@ -56,7 +56,7 @@ TICKS = st.lists(
 
 
 def results_per_tick(
-    slide_claims: SlideClaims, ticks: list[tuple[int, int, float]]
+    slide_claims: ClaimEvaluator, ticks: list[tuple[int, int, float]]
 ) -> list[ClaimResult]:
     """Return the result of the slide's first assertion (claim) after each clock tick."""
     now, seq = BEGAN, 0
@@ -277,7 +277,7 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
         AssertionResult("of nothing", False, 0.0, "==", 0.0, "", 0, "keys"),
     )
     record = ExperimentRecord("modulo", 7, "", "", 1, (), (), (), checked)
-    slide = SlideClaims(Slide(1, claims=(DeckClaim("", None, pair="modulo"),)), VIEW, BEGAN)
+    slide = ClaimEvaluator(Slide(1, claims=(DeckClaim("", None, pair="modulo"),)), VIEW, BEGAN)
     assert slide.pending_experiments == ["modulo"]
     slide.add_experiment_record(record)
     slide.add_experiment_record(record)

@@ -10,6 +10,7 @@ from cluster.config import SECOND
 from talk.deck.model import (
     Act,
     ClusterSpec,
+    CueTrigger,
     Diagram,
     Freeze,
     Hold,
@@ -18,7 +19,6 @@ from talk.deck.model import (
     Show,
     Sleep,
     Step,
-    Trigger,
     Wait,
 )
 from talk.stage.director import (
@@ -320,8 +320,8 @@ def test_cue_starts_on_a_condition_or_after_a_delay() -> None:
     board = on(
         slide(
             1,
-            cue(Say("late"), on=Trigger("after", 2 * SECOND)),
-            cue(Say("split"), on=Trigger("at", predicate=so("split"))),
+            cue(Say("late"), on=CueTrigger("after", 2 * SECOND)),
+            cue(Say("split"), on=CueTrigger("at", predicate=so("split"))),
             need=FIVE,
         )
     )
@@ -366,19 +366,19 @@ def test_questions_and_appendix_are_reached_only_by_jumping() -> None:
 
 def test_late_notice_lasts_until_the_wait_completes() -> None:
     board = on(slide(1, cue(SUSPECT), need=FIVE))
-    assert board.director.delay_warning == ""
+    assert board.director.overdue_step_warning == ""
     board.passes(3 * SECOND + 1)
     assert board.states == ["late"]
-    assert " 3 s " in board.director.delay_warning
-    assert "(suspected)" in board.director.delay_warning
+    assert " 3 s " in board.director.overdue_step_warning
+    assert "(suspected)" in board.director.overdue_step_warning
     board.true.add("suspected")
     board.passes()
-    assert board.director.delay_warning == ""
+    assert board.director.overdue_step_warning == ""
 
 
 def test_blocked_recording_skips_only_the_sleep_before_its_action() -> None:
     steps = (Sleep(4 * SECOND), Say("now"), KILL, Sleep(4 * SECOND), Act("start", ("n4",)))
-    other = cue(Sleep(9 * SECOND), Act("heal"), on=Trigger("after"))
+    other = cue(Sleep(9 * SECOND), Act("heal"), on=CueTrigger("after"))
     board = on(slide(1, cue(*steps), other))
 
     board.stands = "kill n2"
@@ -420,6 +420,6 @@ def test_notices_of_the_director_have_this_wording() -> None:
     assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this is the last slide")
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE))
     board.passes(SECOND + 1)
-    assert board.director.delay_warning == "Still waiting after the 1 s limit (x)."
+    assert board.director.overdue_step_warning == "Still waiting after the 1 s limit (x)."
     board.passes(60 * SECOND)
     assert board.fallbacks == ["timed out waiting for x"]

@@ -12,12 +12,12 @@ from cluster.config import SECOND
 from cluster.facts import Fact, RoomCounted, StallNoticed, TermRefused
 from cluster.values.members import NodeId
 from talk.deck.model import ALL
-from talk.stage.evidence import UNKNOWN, FactStatistics, MeasureInput
+from talk.stage.evidence import UNKNOWN, ClusterStats, FactStatistics
 from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
 from tui.view.model import ClusterView
 
-EMPTY = MeasureInput(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
+EMPTY = ClusterStats(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Snapshots], str, str, float | None]
 """A test case: (metric name, scenario, phase of the scenario, comparison operator, bound). A bound
 of None means that the metric must have no value.
@@ -190,7 +190,7 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
     n1 = NodeId("n1")
     fact = Fact(n1, 1, 1, SECOND, SECOND, TermRefused(n1, 1, 2), (), "reported")
     stall = Fact(n1, 1, 2, SECOND, SECOND, StallNoticed(1), (), "reported")
-    evidence = MeasureInput(ClusterView(), SECOND, since)
+    evidence = ClusterStats(ClusterView(), SECOND, since)
     since.observe([stall])
     assert MEASURES["terms-refused"].read(evidence, ()).value == 0
     since.observe([fact])
@@ -200,7 +200,7 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
 
 def test_answers_in_uses_the_last_count_of_the_room() -> None:
     since, lab = FactStatistics(ClusterView(), SECOND), NodeId("lab")
-    evidence = MeasureInput(ClusterView(), SECOND, since)
+    evidence = ClusterStats(ClusterView(), SECOND, since)
 
     def counted(seq: int, room: str, held: int) -> Fact:
         payload = RoomCounted(room, "memory", 20, held)

@@ -16,8 +16,8 @@ def test_digits_name_a_slide() -> None:
 
 
 def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
-    assert SlideNumberInput().new_question_input().with_digit("4").slide_index_or_error(DECK) == 2
-    assert SlideNumberInput().new_question_input().slide_index_or_error(DECK) == 2
+    assert SlideNumberInput().for_question_number().with_digit("4").slide_index_or_error(DECK) == 2
+    assert SlideNumberInput().for_question_number().slide_index_or_error(DECK) == 2
 
 
 @pytest.mark.wording
@@ -26,12 +26,12 @@ def test_unknown_number_reports_the_valid_range() -> None:
         SlideNumberInput().with_digit("9").slide_index_or_error(DECK) == "enter a slide from 1 to 5"
     )
     assert (
-        SlideNumberInput().new_question_input().with_digit("9").slide_index_or_error(DECK)
+        SlideNumberInput().for_question_number().with_digit("9").slide_index_or_error(DECK)
         == "enter a question from 4 to 4"
     )
     assert (
         SlideNumberInput()
-        .new_question_input()
+        .for_question_number()
         .with_digit("1")
         .slide_index_or_error(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
@@ -51,16 +51,16 @@ def test_preview_shows_the_target_while_typing() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
     assert SlideNumberInput().describe_target(titled) == ""
     assert (
-        SlideNumberInput().new_question_input().describe_target(titled)
+        SlideNumberInput().for_question_number().describe_target(titled)
         == "enter a question, 2 to 12…"
     )
     assert (
-        SlideNumberInput().new_question_input().with_digit("1").describe_target(titled)
+        SlideNumberInput().for_question_number().with_digit("1").describe_target(titled)
         == "enter a question from 2 to 12"
     )
     assert (
         SlideNumberInput()
-        .new_question_input()
+        .for_question_number()
         .with_digit("1")
         .with_digit("2")
         .describe_target(titled)
@@ -70,14 +70,14 @@ def test_preview_shows_the_target_while_typing() -> None:
     assert SlideNumberInput().with_digit("3").describe_target(titled) == "slide 3"
     assert SlideNumberInput().with_digit("9").describe_target(titled) == "enter a slide from 1 to 3"
     assert (
-        SlideNumberInput().new_question_input().describe_target(Deck("t", (Slide(1),)))
+        SlideNumberInput().for_question_number().describe_target(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
 
 def test_arrows_select_questions_but_not_slides() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
-    asked = SlideNumberInput().new_question_input()
+    asked = SlideNumberInput().for_question_number()
     assert [
         asked.with_adjacent_question(1, deck).number,
         asked.with_adjacent_question(-1, deck).number,

@@ -20,7 +20,7 @@ from tui.dashboard.actions import SHOWING_PAST
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.command_line import EMPTY_KEY, EMPTY_VALUE, TOO_LONG
 from tui.dashboard.feed import KEY_MARK
-from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_coordinator
+from tui.dashboard.key_operations import READ_ONLY, KeyOperationRunner, choose_coordinator
 from tui.dashboard.options import DashboardOptions
 from tui.line_editor import LINE_MAX
 from tui.view.key_inspection import KeyCopy, KeyReadResult
@@ -211,7 +211,7 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
 async def test_server_side_check_rejects_oversized_input() -> None:
     store = RecordingStore()
     oversized = replace(PUT, value="x" * (LINE_MAX + 1))
-    result = await KeyOperations(store, lambda _: None).perform(oversized, ClusterView())
+    result = await KeyOperationRunner(store, lambda _: None).perform(oversized, ClusterView())
     assert (result.outcome, store.requests) == ("failed", [])
 
 

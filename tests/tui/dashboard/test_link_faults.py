@@ -18,7 +18,7 @@ from cluster.lab.lab_facts import LabError
 from cluster.values.faults import ORDERS
 from cluster.values.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
-from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
+from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaultInjector
 from tui.view.model import ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -75,7 +75,7 @@ async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Fa
 
 async def test_link_is_cut_at_both_ends_and_restored_by_undo() -> None:
     async with ward() as kept:
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         await hand.cut(N1, N2)
         assert kept.cut == {"n1": {"n2"}, "n2": {"n1"}, "n3": set()}
         await hand.undo()
@@ -86,7 +86,7 @@ async def test_link_is_cut_at_both_ends_and_restored_by_undo() -> None:
 
 async def test_undoing_a_cut_keeps_an_earlier_overlapping_cut() -> None:
     async with ward() as kept:
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         await hand.cut(N1, N2)
         await hand.isolate(N1)
         await hand.isolate(N1)
@@ -95,7 +95,7 @@ async def test_undoing_a_cut_keeps_an_earlier_overlapping_cut() -> None:
 
 async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
     async with ward((N3,)) as kept:
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         await hand.partition((N1, N2))
         assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
         with pytest.raises(LabError, match="n3"):
@@ -103,13 +103,13 @@ async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
         assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
     async with ward(()) as kept:
         with pytest.raises(LabError, match="--allow-faults"):
-            await LinkFaults(lambda: kept.view).heal()
+            await LinkFaultInjector(lambda: kept.view).heal()
 
 
 async def test_cut_is_rolled_back_if_one_end_rejects_it() -> None:
     async with ward() as kept:
         kept.refusing = "n2"
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         with pytest.raises(LabError, match=r"\bn2\b"):
             await hand.cut(N1, N2)
         assert kept.cut["n1"] == set()
@@ -118,7 +118,7 @@ async def test_cut_is_rolled_back_if_one_end_rejects_it() -> None:
 async def test_stop_heals_only_the_links_that_it_cut() -> None:
     async with ward() as kept:
         kept.cut["n3"] = {"n1"}
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         await hand.cut(N1, N2)
         await hand.partition((N2,))
         await hand.stop()
@@ -128,7 +128,7 @@ async def test_stop_heals_only_the_links_that_it_cut() -> None:
 
 async def test_stop_reports_links_that_it_could_not_heal() -> None:
     async with ward() as kept:
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         await hand.cut(N1, N2)
         kept.refusing = "n2"
         await hand.stop()
@@ -138,7 +138,7 @@ async def test_stop_reports_links_that_it_could_not_heal() -> None:
 
 
 async def test_process_faults_are_rejected() -> None:
-    hand = LinkFaults(ClusterView)
+    hand = LinkFaultInjector(ClusterView)
     for order in ORDERS.values():
         if order in ("kill", "start", "pause", "wipe", "drain", "leave"):
             with pytest.raises(LabError, match=re.escape(PROCESS_NOT_CONTROLLED.format(N1))):
@@ -148,7 +148,7 @@ async def test_process_faults_are_rejected() -> None:
 @pytest.mark.wording
 async def test_messages_about_links_have_this_wording() -> None:
     async with ward((N2,)) as kept:
-        hand = LinkFaults(lambda: kept.view)
+        hand = LinkFaultInjector(lambda: kept.view)
         assert await hand.cut(N1, N2) == "cut the link between n1 and n2; press u to undo"
         assert await hand.undo() == "Undone: cut the link between n1 and n2"
         with pytest.raises(LabError, match="Nodes that allow it: n2"):

@@ -15,7 +15,7 @@ from tui.dashboard.app import MasterlessApp
 from tui.dashboard.options import DashboardOptions
 from tui.keys import has_cut_links
 from tui.sources.simulated import SimSource
-from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.key_detail import key_hash_partition_and_owners
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +50,7 @@ async def simulated_dashboard():
 async def test_stale_read_is_called_stale_on_the_overview_and_in_the_diagram() -> None:
     async with simulated_dashboard() as (pilot, command):
         app = pilot.app
-        first, *others = key_hash_partition_owners("cat", app.feed.view.nodes["n1"].ring)[2]
+        first, *others = key_hash_partition_and_owners("cat", app.feed.view.nodes["n1"].ring)[2]
         await command("put cat old")
         await command(f"split {','.join(others)}")
         split_at = app.feed.view.at

@@ -27,7 +27,7 @@ from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.sources.simulated import SimSource
 from tui.view.model import ClusterView
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 
 def test_commands_are_offered_only_in_a_simulation() -> None:
@@ -48,7 +48,7 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
     scene = Scene(fold(ClusterView(), simulation.take_facts()), simulation.world.now)
     for line in ("put n2 cat new", "deliver", "deliver", "drop * * *", "kill n1"):
         state = play(simulation, line)
-        scene = replace(scene, stepping=StepView(state))
+        scene = replace(scene, stepping=StepModeView(state))
         lines = paint_screen("flow", scene, 80, 24).lines()
         text = " ".join(" ".join(line.strip("│").split()) for line in lines)
         assert state.sentence in text

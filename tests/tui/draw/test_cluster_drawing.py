@@ -9,7 +9,7 @@ import pytest
 from tui.draw.cluster_drawing import Arrow, ClusterDiagram, RingMarker, draw_cluster
 from tui.draw.frame import style_by_id
 from tui.draw.node_box import NodeBadge, NodeBox
-from tui.draw.node_layout import overlaps
+from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, RingGeometry, draw_ring
 
@@ -37,7 +37,7 @@ def named_boxes(drawing: ClusterDiagram, size: tuple[int, int]) -> dict[str, Box
     for name, box in boxes.items():
         rows = frame.chars[box.y : box.bottom]
         assert name in " ".join("".join(row[box.x : box.right]) for row in rows)
-    assert not any(overlaps(one, [other]) for one, other in combinations(boxes.values(), 2))
+    assert not any(overlaps_any(one, [other]) for one, other in combinations(boxes.values(), 2))
     return boxes
 
 
@@ -54,7 +54,7 @@ def test_key_is_on_the_band_and_covers_no_node(size: tuple[int, int], count: int
         boxes = named_boxes(drawing, size)
         assert len(boxes) == count or count == 100
         assert frame.chars[y][x] == "◆"
-        assert not overlaps(Box(x, y, 1, 1), boxes.values())
+        assert not overlaps_any(Box(x, y, 1, 1), boxes.values())
         assert any("key" in line for line in frame.lines())
 
 

@@ -12,10 +12,10 @@ from aiohttp.test_utils import TestServer
 
 from cluster.client.tls import client_context
 from cluster.values.members import Address
-from tui.engines.errors import PollError, SystemWording
+from tui.engines.errors import ErrorMessageTerms, PollError
 from tui.engines.http import ForbiddenRequestError, HttpClient
 
-TERMS = SystemWording("toy node", "toy")
+TERMS = ErrorMessageTerms("toy node", "toy")
 
 
 @asynccontextmanager

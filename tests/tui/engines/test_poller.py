@@ -17,7 +17,7 @@ from cluster.runtime import clock
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.base import PollingAdapter
-from tui.engines.errors import PollError, SystemWording
+from tui.engines.errors import ErrorMessageTerms, PollError
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 
@@ -80,7 +80,7 @@ class Cluster(PollingAdapter[Reply]):
     """An adapter together with the cluster that it polls. Node n0 is at the address n0:1."""
 
     info = EngineInfo("Toy", 0, ())
-    terms = SystemWording("toy node", "toy")
+    terms = ErrorMessageTerms("toy node", "toy")
 
     def __init__(self, size: int, *listed: str, **schedule: Any) -> None:
         self.schedule = Schedule(**schedule)

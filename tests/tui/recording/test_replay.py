@@ -29,9 +29,9 @@ from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.saving import ALREADY_RECORDED
 from tui.keys import SCREENS
-from tui.recording.playback import TimelineView
+from tui.recording.playback import PlaybackController
 from tui.recording.reader import Recording
-from tui.recording.timeline import is_drawable
+from tui.recording.timeline import has_state_to_draw
 from tui.view.model import ClusterView
 
 
@@ -225,14 +225,14 @@ async def test_playback_starts_and_restarts_at_the_first_drawable_view(
     tmp_path: Path,
 ) -> None:
     with Recording(slow_to_speak(tmp_path / "slow.rec")) as timeline:
-        assert not is_drawable(timeline.view(timeline.first + 1))
-        playback = TimelineView(timeline)
-        assert is_drawable(playback.displayed_view_and_time(ClusterView(), 0)[0])
+        assert not has_state_to_draw(timeline.view(timeline.first + 1))
+        playback = PlaybackController(timeline)
+        assert has_state_to_draw(playback.displayed_view_and_time(ClusterView(), 0)[0])
         assert playback.player.playing
         playback.apply_command("live", 0)
         playback.apply_command("freeze", 0)
         assert playback.player.playing
-        assert is_drawable(playback.displayed_view_and_time(ClusterView(), 0)[0])
+        assert has_state_to_draw(playback.displayed_view_and_time(ClusterView(), 0)[0])
 
 
 async def test_input_during_startup_is_shown_and_can_be_cancelled() -> None:

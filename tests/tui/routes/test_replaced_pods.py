@@ -17,7 +17,7 @@ from tui.routes.kubernetes import KubernetesTunnel
 from tui.routes.options import PodSelection
 from tui.routes.pods import parse_pods
 from tui.sources.poll_facts import PollDiffer
-from tui.sources.routed import RoutedAdapter
+from tui.sources.routed import TunnelledAdapter
 from tui.status.health.alarms import alarms
 from tui.view.model import ClusterView
 
@@ -62,7 +62,7 @@ async def test_node_of_a_replaced_pod_stops_being_an_alarm(booting) -> None:
     adapter.booting = booting
     differ, view, problems = PollDiffer(1), ClusterView(), []
     with closing(ScriptedPods(PodSelection(None, "prod", "app=shop"), {})) as tunnel:
-        routed = RoutedAdapter("erlang://shop", tunnel, lambda url: urls.append(url) or adapter)
+        routed = TunnelledAdapter("erlang://shop", tunnel, lambda url: urls.append(url) or adapter)
         for adapter.alive, adapter.dead in (((A, B), ()), ((A,), (B,)), ((A, C), ())):
             tunnel.run_pods(*adapter.alive)
             poll = await routed.look(250_000)

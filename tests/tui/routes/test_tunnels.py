@@ -22,7 +22,7 @@ from cluster.values.members import NodeId
 from tests.api.certificates import certificate
 from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
 from tui.cli import settings
-from tui.routes.diagnostics import SshLog
+from tui.routes.diagnostics import SshLogParser
 from tui.routes.opening import open_route
 from tui.routes.options import HostPort, parse_route
 from tui.routes.tunnel import RouteError
@@ -119,7 +119,7 @@ async def test_mapping_to_another_member_is_named() -> None:
 
 
 def test_ssh_failures_are_attributed_to_their_own_addresses() -> None:
-    log = SshLog(1080, sys.stderr.write)
+    log = SshLogParser(1080, sys.stderr.write)
     free = "debug1: channel {}: free: direct-tcpip: listening port 1080 for {} port 1, connect from"
     for line in (
         "channel 2: open failed: connect failed: Connection refused",

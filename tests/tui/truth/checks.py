@@ -16,7 +16,7 @@ from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tui.footer import footer_actions
-from tui.keys import BY_ACTION, node_to_restart, undo_fault_action
+from tui.keys import BY_ACTION, node_to_restart, undo_fault_command
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
@@ -28,7 +28,7 @@ from tui.screens.panels.stages import (
     displayed_incident,
     incident_stages,
     recent_incident,
-    stage_amount_and_verb,
+    stage_count_text_and_verb,
 )
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
@@ -146,7 +146,7 @@ def stages(run: Run, scene: Scene) -> Faults:
     rebuilt, now = shown.get("rebuilt"), run.truths[-1]
     if rebuilt is None or rebuilt.skipped:
         return
-    amount, noun = [*stage_amount_and_verb(rebuilt)[0].split(), "", ""][:2]
+    amount, noun = [*stage_count_text_and_verb(rebuilt)[0].split(), "", ""][:2]
     if noun == "partitions" and int(amount.replace(",", "")) > config.ring.partitions:
         yield f"{amount} partitions are copied on a ring of {config.ring.partitions}"
     lost = sum(run.load_before(incident.began).get(name, 0) for name in incident.subjects)
@@ -278,7 +278,7 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
     if verb in ("add", "undo"):  # These labels name no node and no fault.
         return
     node = node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
-    order = undo_fault_action(scene) if action == "undo" else ORDERS[action]
+    order = undo_fault_command(scene) if action == "undo" else ORDERS[action]
     before, cuts_before = run.truth().running.keys(), cuts()
     try:
         run.simulation.apply_action(ManualFault(order, "" if action == "undo" else node or ""))

@@ -113,7 +113,7 @@ class Run:
             sides = [*(s for s in sides if s not in near), frozenset({name}).union(*near)]
         # These schedules drop packets even when no other fault is active.
         is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES
-        has_faults = is_lossy or not self.simulation.faults.is_idle
+        has_faults = is_lossy or not self.simulation.faults.has_no_active_faults
         return Truth(self.world.now, running, frozenset(sides), has_faults)
 
     def last(self, span_us: int = REPORT_US) -> list[Truth]:

@@ -261,7 +261,7 @@ def pair_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.experiments.pairs.model import PAIRS, run_experiment
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
-    from tui.cli.commands.sim_check import TrialOutput
+    from tui.cli.commands.sim_check import SimResultPrinter
     from tui.cli.text.compare import experiments_json, format_experiment, format_experiment_list
 
     _check_theme_option(args)
@@ -274,7 +274,7 @@ def pair_command(args: argparse.Namespace) -> ExitStatus:
             json.dumps({"pairs": entries}, indent=2) if args.json else format_experiment_list(rows)
         )
     reduce_gc_frequency()
-    output = TrialOutput(json=args.json, prog=args.prog)
+    output = SimResultPrinter(json=args.json, prog=args.prog)
     records: list[ExperimentRecord] = []
     for name in PAIR_NAMES if args.name == ALL_PAIRS else (args.name,):
         try:

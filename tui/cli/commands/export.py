@@ -114,7 +114,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
         export_timeline,
         partial_export_notes,
     )
-    from tui.recording.timeline import is_drawable
+    from tui.recording.timeline import has_state_to_draw
     from tui.view.format import format_bytes
 
     file = Path(args.export)
@@ -129,7 +129,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
         duration_s = HTML_DURATION_S
     at = _export_start_time(recording, args.at, zone_us, animated=duration_s is not None)
     view = recording.view_at(at)
-    if not is_drawable(view):
+    if not has_state_to_draw(view):
         first = 1 + (_first_frame_time(recording) - recording.begin_us) // 100_000
         message = f"the recording has no cluster data at that time. Try --at {first / 10:g}"
         raise CommandError(message, EXIT_USAGE)
@@ -185,17 +185,19 @@ def _export_start_time(
     """Convert the `--at` option to a timestamp in the recording. Without the option, use the first
     marked event. If no event is marked, use the first frame.
     """
-    from tui.commands import InvalidCommandError, latest_time_of_day_us, parse_second_of_day
-    from tui.recording.timeline import is_drawable
+    from tui.commands import InvalidCommandError, parse_second_of_day, time_of_day_to_timestamp_us
+    from tui.recording.timeline import has_state_to_draw
 
     if at_option is None:
         first = _first_frame_time(recording)
         marked = (mark.t for mark in recording.marks if first <= mark.t <= recording.end_us)
-        mark = next((t for t in marked if is_drawable(recording.view_at(t))), first)
+        mark = next((t for t in marked if has_state_to_draw(recording.view_at(t))), first)
         return max(first, mark - LEAD_US) if animated else mark
     with exit_on_error(EXIT_USAGE, InvalidCommandError, argparse.ArgumentTypeError):
         at = (
-            latest_time_of_day_us(parse_second_of_day(at_option), recording.end_us, utc_offset_us)
+            time_of_day_to_timestamp_us(
+                parse_second_of_day(at_option), recording.end_us, utc_offset_us
+            )
             if ":" in at_option
             else recording.begin_us + round(_parse_offset_s(at_option) * 1e6)
         )
@@ -214,4 +216,4 @@ def _parse_offset_s(text: str) -> float:
 
 def _first_frame_time(recording: Recording) -> TimeUs:
     opening = recording.first_drawable_seq()
-    return recording.fact_and_time(opening)[1] if opening else recording.begin_us
+    return recording.fact_and_time_us(opening)[1] if opening else recording.begin_us

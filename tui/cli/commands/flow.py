@@ -92,10 +92,10 @@ def flow_command(args: argparse.Namespace) -> ExitStatus:
     if args.act:
         return _start_or_stop_pipeline(args)
     from cluster.runtime.clock import now
-    from tui.cli.text.flow import PipelineWatch, stalled_pipelines
+    from tui.cli.text.flow import PipelineMonitor, stalled_pipelines
     from tui.cli.text.json_text import to_json
 
-    history = PipelineWatch()
+    history = PipelineMonitor()
     addresses = FailoverAddresses(args.address)
     pipelines = _fetch_pipelines(args.address)
     while True:
@@ -110,7 +110,7 @@ def flow_command(args: argparse.Namespace) -> ExitStatus:
                 return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
         wait_a_second()
         pipelines = addresses.query_with_failover(
-            lambda at: _fetch_peers_and_pipelines(addresses, at)
+            lambda at: _fetch_pipelines_and_learn_peers(addresses, at)
         )
         if not args.json:
             print_streaming_line("")
@@ -164,7 +164,7 @@ def build_pipeline_request(args: argparse.Namespace) -> dict[str, object]:
     }
 
 
-def _fetch_peers_and_pipelines(failover: FailoverAddresses, address: str) -> dict[str, Any]:
+def _fetch_pipelines_and_learn_peers(failover: FailoverAddresses, address: str) -> dict[str, Any]:
     from tui.cli.cluster_queries import fetch_peer_addresses
 
     failover.add(fetch_peer_addresses(send_request, address))

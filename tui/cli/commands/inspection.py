@@ -24,7 +24,7 @@ from tui.cli.http_requests import (
     FailoverAddresses,
     cluster_view,
     query_failure_history,
-    require_reachable_nodes,
+    require_reachable_addresses,
     watch_external_cluster,
 )
 from tui.cli.options import (
@@ -153,7 +153,9 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
         )
         raise CommandError(reason, EXIT_USAGE)
     page = create_browser_page(args, without_secrets(args.address))
-    fallback_addresses = require_reachable_nodes(args.address)  # Fail before opening the dashboard.
+    fallback_addresses = require_reachable_addresses(
+        args.address
+    )  # Fail before opening the dashboard.
     log = open_log(args)
     if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
@@ -263,11 +265,11 @@ def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.status import NUMBERS
     from tui.status.health.findings import assess_health
     from tui.status.health.restarts import (
-        delayed_hints_wait_reason,
-        restart_wait_reason,
+        reason_to_delay_restart,
+        reason_to_wait_for_hints,
         restart_warnings,
     )
-    from tui.status.state.coverage import common_ring
+    from tui.status.state.coverage import most_common_ring
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
     failed_at, last_digest = 0, ""
@@ -278,12 +280,12 @@ def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
             result, now = cluster_view(args.address)
             assessment = assess_health(result, now)
             failed_at = now if assessment.alarms else failed_at
-            reason = restart_wait_reason(result, now) or delayed_hints_wait_reason(
+            reason = reason_to_delay_restart(result, now) or reason_to_wait_for_hints(
                 result, now, failed_at
             )
             if args.strict and assessment.unverified:
                 reason = reason or f"Could not check {assessment.unverified[0].subject}."
-            digest = ring.digest if (ring := common_ring(result.nodes, now)) else ""
+            digest = ring.digest if (ring := most_common_ring(result.nodes, now)) else ""
             if last_digest and digest != last_digest:
                 reason = reason or "The ring has changed since the previous poll."
             last_digest = digest
@@ -327,7 +329,7 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.json_text import to_json
     from tui.cli.text.ring import ring_json as ring_document
     from tui.cli.text.ring import ring_text, rings_json, rings_text
-    from tui.status.state.coverage import common_ring
+    from tui.status.state.coverage import most_common_ring
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
@@ -339,7 +341,7 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
     if args.name is not None or args.key is not None:
         message = f"--name and --key need named rings, and this cluster has none. {none}"
         raise CommandError(message.rstrip(), EXIT_USAGE)
-    table = common_ring(view.nodes, now)
+    table = most_common_ring(view.nodes, now)
     return print_result(
         to_json(result) if args.json else [none] if none else ring_text(result, table)
     )
@@ -411,7 +413,7 @@ def record_command(args: argparse.Namespace) -> ExitStatus:
         raise CommandError(message, EXIT_USAGE)
     if args.file.exists():
         raise CommandError(f"{args.file} already exists. Choose another file name.", EXIT_USAGE)
-    require_reachable_nodes(args.address)
+    require_reachable_addresses(args.address)
     from tui.cli.commands.record import file_creation_error, record_cluster
 
     try:

@@ -19,7 +19,7 @@ from tui.cli.argument_types import (
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect
-from tui.cli.options import add_at_option
+from tui.cli.options import add_node_address_option
 from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands, Parser
 from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
@@ -63,7 +63,7 @@ def add_kv_command(commands: Commands) -> None:
         # The CRDT types are slow to import.
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
             _add_crdt_update_options(sub)
-        add_at_option(sub)
+        add_node_address_option(sub)
         letter, kind, role = (
             ("r", "read", "respond") if verb == "get" else ("w", "write", "store the write")
         )

@@ -17,12 +17,12 @@ from tui.cli.argument_types import (
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.http_requests import cluster_view, send_command, send_request
-from tui.cli.options import add_address_argument, add_at_option
+from tui.cli.options import add_address_argument, add_node_address_option
 from tui.cli.output import print_result, redirect_to_devnull, say
 from tui.cli.parser import Commands, Parser, run_async
 
 if TYPE_CHECKING:
-    from tui.dashboard.link_faults import LinkFaults
+    from tui.dashboard.link_faults import LinkFaultInjector
     from tui.view.model import ClusterView
 
 
@@ -65,7 +65,7 @@ def add_fault_commands(commands: Commands) -> None:
             metavar="NODE",
             help="Names of the peers whose links are affected (default: all peers)",
         )
-        add_at_option(sub, "HTTP address of the target node, as HOST:PORT")
+        add_node_address_option(sub, "HTTP address of the target node, as HOST:PORT")
         if fault_type.kind == "cut":
             add(
                 "--direction",
@@ -100,7 +100,7 @@ def add_fault_commands(commands: Commands) -> None:
         metavar="NODE,NODE…",
         help="Comma-separated names of the nodes on one side of the network partition",
     )
-    add_at_option(sub)
+    add_node_address_option(sub)
     sub.set_defaults(run=partition_command)
 
 
@@ -123,7 +123,7 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
 def partition_command(args: argparse.Namespace) -> ExitStatus:
     from tui.commands import InjectFault, InvalidCommandError, parse_command
 
-    def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
+    def split(faults: LinkFaultInjector, view: ClusterView) -> Awaitable[str]:
         try:
             parsed = parse_command(f"partition {args.side}", view)  # verbatim
         except InvalidCommandError as error:
@@ -135,7 +135,7 @@ def partition_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def _run_fault_action(
-    args: argparse.Namespace, action: Callable[[LinkFaults, ClusterView], Awaitable[str]]
+    args: argparse.Namespace, action: Callable[[LinkFaultInjector, ClusterView], Awaitable[str]]
 ) -> ExitStatus:
     """Fetch the cluster's current state, and call `action` to inject or remove a network fault. If
     the request is rejected, the command exits with status 2.
@@ -149,7 +149,7 @@ def _run_fault_action(
     async def apply_fault() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
         return print_result(
-            [await action(link_faults.LinkFaults(lambda: view, undo_hint=heal), view)]
+            [await action(link_faults.LinkFaultInjector(lambda: view, undo_hint=heal), view)]
         )
 
     try:
@@ -210,7 +210,7 @@ def add_rebalance_commands(commands: Commands) -> None:
         metavar="NODE",
         help="Name of a failed node that will never be restarted",
     )
-    add_at_option(command, "HTTP address of any running node, as HOST:PORT")
+    add_node_address_option(command, "HTTP address of any running node, as HOST:PORT")
     command.add_flag("--yes", "Do not prompt for confirmation")
     command.add_flag("--json", "Print the result as JSON. Without --yes, this is a dry run")
 

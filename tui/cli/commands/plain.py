@@ -20,7 +20,7 @@ from tui.cli.text.layout import format_time
 from tui.fold.fold import fold
 from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ExternalClusterSource, open_fact_source
-from tui.status.state.observed import live_view_time
+from tui.status.state.observed import time_to_display
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
@@ -128,4 +128,4 @@ async def _print_events(
         batch: Sequence[Fact] = [*launcher_facts, *source.drain()]
         launcher_facts.clear()
         view = fold(view, batch)
-        plain.print_new_events(view, live_view_time(view, now_us()))
+        plain.print_new_events(view, time_to_display(view, now_us()))

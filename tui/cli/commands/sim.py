@@ -158,7 +158,7 @@ def add_sim_command(commands: Commands) -> None:
         "--episodes",
         "--only",
         dest="only",
-        type=parse_fault_numbers,
+        type=parse_fault_episode_numbers,
         metavar="I,J",
         help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
     )
@@ -252,7 +252,7 @@ def parse_worker_count(text: str) -> int:
     return parse_whole_number(text, 1, 256, "number of processes", "between 1 and 256")
 
 
-def parse_fault_numbers(text: str) -> tuple[int, ...]:
+def parse_fault_episode_numbers(text: str) -> tuple[int, ...]:
     """Parse a comma-separated list of numbers that select a simulation's fault episodes. `none`
     gives an empty tuple.
     """
@@ -282,9 +282,9 @@ def sim_command(args: argparse.Namespace) -> ExitStatus:
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(message, EXIT_USAGE)
-    from tui.cli.commands.sim_check import TrialOutput, all_seeds_pass, seed_passes
+    from tui.cli.commands.sim_check import SimResultPrinter, all_seeds_pass, seed_passes
 
-    output = TrialOutput(json=args.json, prog=args.prog)
+    output = SimResultPrinter(json=args.json, prog=args.prog)
     if args.seeds is not None:
         orders = [_build_trial_spec(args, seed) for seed in args.seeds]
         passed = all_seeds_pass(output, orders, jobs=args.jobs, check_determinism=not args.once)
@@ -303,7 +303,7 @@ def _parse_share_link(args: argparse.Namespace) -> ReplayLink | None:
         return None
     from cluster.sim.interactive.links import (
         MAY_DIFFER,
-        LinkError,
+        ReplayLinkError,
         parse_link,
         replay_notice_text,
         simulator_fingerprint,
@@ -315,7 +315,7 @@ def _parse_share_link(args: argparse.Namespace) -> ReplayLink | None:
         raise CommandError(message, EXIT_USAGE)
     try:
         link = parse_link(args.link, TABS_BY_NAME)
-    except LinkError as error:
+    except ReplayLinkError as error:
         raise CommandError(f"invalid link: {error}", EXIT_USAGE) from None
     if link.lesson:
         message = f"sim cannot open a link to a lesson. Run `{args.prog} learn --list` to see the lessons."

@@ -116,7 +116,7 @@ LOG_PROGRESS_INTERVAL_S: Final = 5.0
 """Seconds between progress updates when standard error is not a terminal."""
 
 
-class TrialOutput:
+class SimResultPrinter:
     """Prints results to standard output and progress to standard error."""
 
     def __init__(self, *, json: bool, prog: str) -> None:
@@ -160,7 +160,7 @@ class TrialOutput:
 
 
 def seed_passes(
-    output: TrialOutput,
+    output: SimResultPrinter,
     spec: TrialSpec,
     *,
     check_determinism: bool,
@@ -209,7 +209,7 @@ def seed_passes(
         )
     shortest = (spec, result)
     if result.broken is not None:
-        shortest = _shrink_and_report(output, spec, result, shrink=shrink)
+        shortest = _minimize_and_report_failure(output, spec, result, shrink=shrink)
     output.print_json(sim_result_json(output.prog, result, took_s, difference, shortest))
     return result.broken is None and difference is None
 
@@ -235,8 +235,8 @@ def _validate_fault_numbers(options: SimOptions) -> None:
 # --- Invariant violations ------------------------------------------------------------------------
 
 
-def _shrink_and_report(
-    output: TrialOutput, spec: TrialSpec, result: TrialResult, *, shrink: bool
+def _minimize_and_report_failure(
+    output: SimResultPrinter, spec: TrialSpec, result: TrialResult, *, shrink: bool
 ) -> tuple[TrialSpec, TrialResult]:
     broken = result.broken
     assert broken is not None
@@ -268,7 +268,7 @@ def _shrink_and_report(
 
 
 def all_seeds_pass(
-    output: TrialOutput, specs: list[TrialSpec], *, jobs: int, check_determinism: bool
+    output: SimResultPrinter, specs: list[TrialSpec], *, jobs: int, check_determinism: bool
 ) -> bool:
     """Simulate many seeds, continuing after failures, and list the seeds that failed. Return
     whether all seeds passed.

@@ -59,7 +59,7 @@ class CheckResult(Struct, frozen=True):
     not_taken_over: list[ProcessOutage] = []
 
 
-class FaultCheck:
+class FaultTest:
     """One run of a series of faults."""
 
     def __init__(self, session: MixSession, timeout_s: float | None, *, as_json: bool) -> None:
@@ -73,12 +73,12 @@ class FaultCheck:
     async def print_timeline(self) -> ExitStatus:
         """Print the timeline without injecting faults, until the task is cancelled."""
         self._timeline.is_reporting = True
-        await self._feed_timeline()
+        await self._stream_facts_to_timeline()
         return EXIT_OK
 
     async def run(self, steps: Sequence[FaultStep]) -> ExitStatus:
         """Run the steps, print the result and return the exit status."""
-        following = asyncio.create_task(self._feed_timeline())
+        following = asyncio.create_task(self._stream_facts_to_timeline())
         injecting = asyncio.create_task(self._run_steps(steps))
         try:
             await asyncio.wait([following, injecting], return_when=asyncio.FIRST_COMPLETED)
@@ -92,7 +92,7 @@ class FaultCheck:
         print_result(to_json(result) if self._as_json else _result_lines(result))
         return EXIT_OK if result.passed else EXIT_FAILURE
 
-    async def _feed_timeline(self) -> None:
+    async def _stream_facts_to_timeline(self) -> None:
         session, timeline = self._session, self._timeline
         await session.stream_facts(
             lambda facts: timeline.observe(facts, session.last_poll, clock.now())
@@ -107,7 +107,7 @@ class FaultCheck:
     async def _run_steps(self, steps: Sequence[FaultStep]) -> ErrorText:
         """Return the reason for a failure, or an empty string."""
         timeline = self._timeline
-        if not await self._settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
+        if not await self._cluster_settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
             reason = timeline.unsettled_reason()
             return (
                 f"The cluster did not settle after its start, so no fault was injected: {reason}."
@@ -129,7 +129,7 @@ class FaultCheck:
             await asyncio.sleep(step.hold_s)
             if step.settles:
                 await self._wait_for_fault_detection()
-                if not await self._settles_within(self._timeout_s):
+                if not await self._cluster_settles_within(self._timeout_s):
                     limit = f"{self._timeout_s:g} s of `{command}`"
                     reason = timeline.unsettled_reason()
                     if self._has_undetected_link_cut():
@@ -154,7 +154,7 @@ class FaultCheck:
             for peer, opinion in row.opinions.items()
         )
 
-    async def _settles_within(self, timeout_s: float) -> bool:
+    async def _cluster_settles_within(self, timeout_s: float) -> bool:
         """Wait for the cluster to settle. A quiet period that began before the timeout may finish."""
         self._timeline.quiet_since = clock.now()
         deadline = clock.now() + timeout_s * 1e6
@@ -184,7 +184,7 @@ class FaultCheck:
             list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
             self._session.lab.beam.tick_s or OTP_TICK_S,
             self._events,
-            timeline.checked_name_count,
+            timeline.checked_process_count,
             list(timeline.outages.values()),
         )
 

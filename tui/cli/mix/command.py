@@ -43,6 +43,6 @@ def mix_command(args: argparse.Namespace) -> ExitStatus:
     for option in ("inject", "timeout", "json"):
         if getattr(args, option) and not args.check:
             raise CommandError(f"--{option} requires --check", EXIT_USAGE)
-    from tui.cli.mix.run import run_project
+    from tui.cli.mix.run import run_mix_project
 
-    return run_async(run_project(args))
+    return run_async(run_mix_project(args))

@@ -32,9 +32,9 @@ class FaultStep(NamedTuple):
     settles: bool = False
     """Whether the cluster must settle after the step."""
 
-    def target_nodes(self, busiest_first: Sequence[NodeId]) -> list[NodeId]:
+    def target_nodes(self, nodes_by_load: Sequence[NodeId]) -> list[NodeId]:
         """Return the arguments with a node in the place of each `BUSIEST`."""
-        nodes = iter(busiest_first)
+        nodes = iter(nodes_by_load)
         return [next(nodes) if each == BUSIEST else each for each in self.arguments]
 
 

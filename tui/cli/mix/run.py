@@ -17,7 +17,7 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
-from tui.cli.mix.check import CheckResult, FaultCheck
+from tui.cli.mix.check import CheckResult, FaultTest
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
@@ -29,7 +29,7 @@ from tui.recording.writer import Recorder
 from tui.terminal import is_ansi_terminal
 
 
-async def run_project(args: argparse.Namespace) -> ExitStatus:
+async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
     names = tuple(name.strip() for name in args.names.split(",")) if args.names else ()
     options = BeamOptions(
         args.project.absolute(),
@@ -80,7 +80,7 @@ async def _run_session(
         note = f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
     if args.check or not is_ansi_terminal():
         warn(note)
-        check = FaultCheck(session, args.timeout, as_json=args.json)
+        check = FaultTest(session, args.timeout, as_json=args.json)
         if not args.check:
             warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")
         return await _run_until_signal(check.run(steps) if args.check else check.print_timeline())

@@ -76,7 +76,7 @@ class Timeline:
         return [MissingProcess(*name, self._expected[name]) for name in absent]
 
     @property
-    def checked_name_count(self) -> int:
+    def checked_process_count(self) -> int:
         return len(self._expected)
 
     @property
@@ -127,7 +127,7 @@ class Timeline:
             text = f"{fact.node} {'connected to' if is_alive else 'lost'} {peer}."
             self.emit_event("connected" if is_alive else "disconnected", text, fact.at)
 
-    def _report_alarm_changes(self, down: frozenset[NodeId], now: int) -> None:
+    def _report_alarm_changes(self, down_nodes: frozenset[NodeId], now: int) -> None:
         """Report each alarm once, and clear it in the same words when none of its kind remains.
 
         The alarm about an absent member ends when the member responds, not when its process starts.
@@ -140,7 +140,7 @@ class Timeline:
                 current.setdefault((alarm.code, alarm.subcode), []).append(alarm)
         for kind in sorted(self._announced.keys() - current.keys()):
             nodes = (name for alarm in self._announced[kind] for name in alarm.nodes)
-            if kind[0] != "member-away" or down.isdisjoint(nodes):
+            if kind[0] != "member-away" or down_nodes.isdisjoint(nodes):
                 for alarm in self._announced.pop(kind):
                     self.emit_event("cleared", f"Cleared: {alarm.impact}.", now)
         for kind, alarms in sorted(current.items()):
@@ -165,7 +165,9 @@ class Timeline:
         changes: dict[tuple[EventKind, str], list[_ProcessName]] = {}
         for name in sorted(self._expected.keys() | (before.keys() & hosts.keys())):
             if (nodes := hosts.get(name, ())) != before.get(name, ()):
-                changes.setdefault(_describe_move(before.get(name, ()), nodes), []).append(name)
+                changes.setdefault(
+                    _process_move_kind_and_text(before.get(name, ()), nodes), []
+                ).append(name)
                 if nodes and name in self._expected:
                     self._expected[name] = nodes[0]
         for (kind, text), names in changes.items():
@@ -183,7 +185,7 @@ class Timeline:
                     self.outages[name] = outage
 
 
-def _describe_move(
+def _process_move_kind_and_text(
     old_hosts: tuple[NodeId, ...], new_hosts: tuple[NodeId, ...]
 ) -> tuple[EventKind, str]:
     if len(new_hosts) > 1:

@@ -17,16 +17,16 @@ from cluster.config import SECOND
 from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
-    comparison_violations,
+    all_safety_violations,
     format_duration,
     format_percent,
 )
 from cluster.experiments.pairs.model import (
     BOUNDS,
     AssertionResult,
+    ExperimentDefinition,
     ExperimentRecord,
     Metric,
-    Pair,
 )
 from tui.view.format import number
 
@@ -127,7 +127,7 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
         lost,
         f"{measures.stale_count:,}",
         format_duration(measures.dual_master_us) if result.reigns else "-",
-        format_percent(result.moved_fraction),
+        format_percent(result.moved_replicas_fraction),
         result.single.answer,
     )
 
@@ -173,7 +173,7 @@ def comparisons_json(comparisons: list[Comparison]) -> dict[str, Any]:
     started.
     """
     violations = [
-        violation for comparison in comparisons for violation in comparison_violations(comparison)
+        violation for comparison in comparisons for violation in all_safety_violations(comparison)
     ]
     return {
         "fine": not violations,
@@ -230,7 +230,7 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "terms_with_two_masters": list(row.split_terms),
         "places_moved": row.moved.replicas_moved,
         "places": row.moved.replicas,
-        "places_moved_share": round(row.moved_fraction, 4),
+        "places_moved_share": round(row.moved_replicas_fraction, 4),
         "one_register": {
             "answer": row.single.answer,
             "keys": row.single.keys,
@@ -264,7 +264,7 @@ BAR: Final = 32
 VARIANT_LABELS: Final = {"wrong": "don't", "right": "do"}
 
 
-def format_experiment_list(experiments: list[Pair]) -> list[str]:
+def format_experiment_list(experiments: list[ExperimentDefinition]) -> list[str]:
     lines: list[str] = []
     for pair in experiments:
         lines += [f"{pair.name:<18}{pair.dont}", f"{'':<18}{pair.do}"]
@@ -325,11 +325,11 @@ def _format_experiment_metrics(record: ExperimentRecord) -> list[str]:
     return lines
 
 
-def _format_metric_bar(variant: str, metric: Metric, maximum: float) -> str:
+def _format_metric_bar(design_label: str, metric: Metric, maximum: float) -> str:
     cells = round(BAR * metric.value / maximum) if maximum > 0 else 0
     if metric.value > 0:
         cells = max(1, cells)
-    return f"    {VARIANT_LABELS[variant]:<5}  {'█' * cells:<{BAR}}  {number(metric.value)} {metric.unit}".rstrip()
+    return f"    {VARIANT_LABELS[design_label]:<5}  {'█' * cells:<{BAR}}  {number(metric.value)} {metric.unit}".rstrip()
 
 
 def _format_assertion(result: AssertionResult) -> list[str]:

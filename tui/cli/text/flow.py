@@ -105,7 +105,7 @@ def _final_item_counts(
     return {"arrived": arrived, "done": known[-1]["left"], "refused": refused, "lost": lost}
 
 
-class PipelineWatch:
+class PipelineMonitor:
     """The state of a pipeline display that refreshes periodically. It remembers earlier polls, so
     that it can show queue history and throughput.
     """

@@ -22,7 +22,7 @@ from cluster.analysis.incidents.model import (
     MilestoneName,
     SplitSides,
     StageName,
-    expand_per_affected_node,
+    one_incident_per_node,
 )
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
@@ -31,7 +31,7 @@ from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
-from tui.status.text.incident_summary import format_stage_count, headline
+from tui.status.text.incident_summary import format_stage_item_count, headline
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 
@@ -42,7 +42,7 @@ completed.
 CAUSES_SHOWN = 2
 
 
-class StageDocument(Struct, frozen=True):
+class RecoveryStageDocument(Struct, frozen=True):
     """One recovery stage of an incident. Timestamps are microseconds since the Unix epoch, or 0 if
     not yet reached.
     """
@@ -91,7 +91,7 @@ class IncidentDocument(Struct, frozen=True):
     separate incident.
     """
     confirmed: bool
-    stages: list[StageDocument]
+    stages: list[RecoveryStageDocument]
     milestones: list[MilestoneDocument]
     sides: SplitSides = ()
     """The sides of a network split, largest first. The split is listed for each node that it cut
@@ -126,7 +126,7 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     documents = [
         _incident_document(incident, now)
-        for incident in sorted(expand_per_affected_node(log.incidents), key=lambda i: i.began)
+        for incident in sorted(one_incident_per_node(log.incidents), key=lambda i: i.began)
     ]
     return IncidentsDocument(
         at=now,
@@ -161,8 +161,8 @@ def _incident_document(incident: Incident, now: int) -> IncidentDocument:
     )
 
 
-def _stage_document(stage: IncidentStage, now: int) -> StageDocument:
-    return StageDocument(
+def _stage_document(stage: IncidentStage, now: int) -> RecoveryStageDocument:
+    return RecoveryStageDocument(
         name=stage.name,
         state=_stage_state(stage),
         began=stage.began,
@@ -242,20 +242,20 @@ def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
     return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
 
 
-def _stage_row(incident: IncidentDocument, stage: StageDocument) -> list[str]:
+def _stage_row(incident: IncidentDocument, stage: RecoveryStageDocument) -> list[str]:
     offset = _format_time_offset(incident, stage.began)
     took = duration(stage.took_us, use_minutes=False) if stage.began else ""
     return ["", stage.name, offset, took, stage.witness, _stage_details(stage)]
 
 
-def _stage_details(stage: StageDocument) -> str:
+def _stage_details(stage: RecoveryStageDocument) -> str:
     """Describe the events that caused a stage, or what the stage is waiting for."""
     if stage.state in ("open", "pending"):
         waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
         return waiting if stage.state == "open" or stage.waiting_on else ""
     parts = [_format_causes(stage.causes)]
     if stage.count:
-        parts.append(format_stage_count(IncidentStage(stage.name, count=stage.count)))
+        parts.append(format_stage_item_count(IncidentStage(stage.name, count=stage.count)))
     if stage.state == "overtaken":
         parts.append("overtaken")
     return ", ".join(part for part in parts if part)

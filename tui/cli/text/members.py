@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
-from tui.status.state.observed import group_agreement_text, group_nodes, member_state_in_group
+from tui.status.state.observed import group_agreement_text, member_state_in_group, nodes_of_group
 from tui.view.model import ClusterView
 
 
@@ -40,7 +40,7 @@ def format_group_members(view: ClusterView) -> list[str]:
     """
     lines: list[str] = []
     for group in view.observed.groups:
-        names, common = group_nodes(group), group.opinions[0]
+        names, common = nodes_of_group(group), group.opinions[0]
         held = {name: opinion for opinion in group.opinions for name in opinion.observers}
         rows = [["", *names]]
         for observer in (name for name in names if name in held):

@@ -14,11 +14,11 @@ from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.state.observed import (
     NOT_INSPECTED,
-    agreement_text,
     format_count,
     list_named_processes,
     percent,
     plural,
+    ring_agreement_text,
     ring_availability,
 )
 from tui.view.format import counted, format_bytes, joined
@@ -142,7 +142,7 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
     state = ring_availability(view, now, layout)
     parts = [
         f"{format_count(len(layout.ends), terms.range)} with {format_count(layout.replicas, terms.replica)} each",
-        agreement_text(ring) if state.is_known else NOT_INSPECTED,
+        ring_agreement_text(ring) if state.is_known else NOT_INSPECTED,
     ]
     if layout.quorum and state.critical.ranges:
         parts.append(f"{percent(state.critical.fraction)} below {terms.quorum}")
@@ -248,7 +248,7 @@ def format_ring_summary(ring: NamedRingStatus, name: str | None = None) -> str:
     return f"{ring.kind} {name or ring.names[0]}{more}: {ring.summary}"
 
 
-def backlog_lines(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
+def format_link_backlogs(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
     """Yield a line for each link that has pending hints or data in its send queue."""
     for link in links:
         queue = f"{format_bytes(link.queued_bytes)} in the send queue" if link.queued_bytes else ""
@@ -258,7 +258,7 @@ def backlog_lines(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
             yield f"{link.source} to {link.target}: {backlog}"
 
 
-def duplicate_name_lines(processes: list[NamedProcessStatus]) -> list[str]:
+def format_duplicate_processes(processes: list[NamedProcessStatus]) -> list[str]:
     hosts: dict[tuple[str, str], list[NodeId]] = {}
     for process in processes:
         if process.duplicate:
@@ -269,7 +269,7 @@ def duplicate_name_lines(processes: list[NamedProcessStatus]) -> list[str]:
     ]
 
 
-def recovery_lines(recoveries: list[RecoveryStatus]) -> Iterator[str]:
+def format_recoveries(recoveries: list[RecoveryStatus]) -> Iterator[str]:
     """Yield a line for the stages that each node is in. Nodes in the same stage share a line.
 
     A stage that waits for an earlier one is omitted.

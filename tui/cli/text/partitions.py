@@ -16,7 +16,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -30,7 +30,7 @@ def plan_rebalance(
     """Calculate how data would move if the nodes in `joins` joined and the nodes in `drains` gave
     up their partitions. Raises `PlanError` if no plan is possible.
     """
-    current_ring = common_ring(view.nodes, now)
+    current_ring = most_common_ring(view.nodes, now)
     if current_ring is None:
         raise PlanError("no node has reported its hash ring yet")
     kinds = {node.architecture for node in view.nodes.values()} - {"masterless"}
@@ -110,7 +110,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
                 f"cannot forget {name} because it is still running. Stop it first, or make it "
                 "leave the cluster."
             )
-    ring = common_ring(view.nodes, now)
+    ring = most_common_ring(view.nodes, now)
     if ring is None:
         raise PlanError("no node has reported its hash ring yet")
     on_ring = tuple(name for name in names if name in ring.members)

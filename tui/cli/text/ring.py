@@ -17,7 +17,7 @@ from tui.cli.text.observed_report import (
     ring_status,
 )
 from tui.status.state.coverage import (
-    common_ring,
+    most_common_ring,
 )
 from tui.status.state.observed import (
     format_position,
@@ -143,7 +143,7 @@ def _format_key_owners(
 
 
 def ring_json(view: ClusterView, now: int) -> dict[str, Any]:
-    current_ring = common_ring(view.nodes, now)
+    current_ring = most_common_ring(view.nodes, now)
     if current_ring is None:
         return {"partitions": 0, "n": 0, "digest": "", "members": [], "owners": []}
     return {

@@ -200,15 +200,19 @@ def _format_summary(
     waiting = len({row.room for row in listing.rooms if row.behaviour} - served - stopped)
     parts: list[str] = []
     if duplicates:
-        parts.append(f"{_rooms_with_verb(duplicates, 'runs', 'run')} on MULTIPLE nodes")
+        parts.append(f"{_format_room_names_with_verb(duplicates, 'runs', 'run')} on MULTIPLE nodes")
     if failed:
         is_user_defined = any(row.detail for row in listing.rooms if row.state == "failed")
         verb = "quarantined" if is_user_defined else "stopped"
-        parts.append(f"{_rooms_with_verb(failed, 'was', 'were')} {verb} after too many crashes")
+        parts.append(
+            f"{_format_room_names_with_verb(failed, 'was', 'were')} {verb} after too many crashes"
+        )
     if unrunnable:
-        parts.append(f"{_rooms_with_verb(unrunnable, 'cannot', 'cannot')} run")
+        parts.append(f"{_format_room_names_with_verb(unrunnable, 'cannot', 'cannot')} run")
     if blocked:
-        parts.append(f"{_rooms_with_verb(blocked, 'is', 'are')} waiting for unreachable replicas")
+        parts.append(
+            f"{_format_room_names_with_verb(blocked, 'is', 'are')} waiting for unreachable replicas"
+        )
     if waiting:
         starts = "is starting or moving" if waiting == 1 else "are starting or moving"
         parts.append(f"{waiting:,} {starts}")
@@ -234,7 +238,7 @@ def _describe_missing_nodes(listing: RoomListJson) -> list[str]:
     return parts
 
 
-def _rooms_with_verb(names: list[str], singular: str, plural: str) -> str:
+def _format_room_names_with_verb(names: list[str], singular: str, plural: str) -> str:
     subject = " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
     return f"{subject} {singular if len(names) == 1 else plural}"
 
@@ -323,7 +327,7 @@ def format_reply_outcome(reply: RoomReply) -> str:
     except UNDECODABLE:
         token = "none"
     outcome = {
-        "open": _describe_open_result(reply),
+        "open": _describe_room_open_result(reply),
         "close": "was closed and its state was deleted",
         "cast": "was sent the message; a cast returns no result",
         "call": "replied",
@@ -331,7 +335,7 @@ def format_reply_outcome(reply: RoomReply) -> str:
     return f"{reply.room} on {reply.node} {outcome} (token {token})"
 
 
-def _describe_open_result(reply: RoomReply) -> str:
+def _describe_room_open_result(reply: RoomReply) -> str:
     if reply.status == 201:
         return "is open"
     body = _json_or_text(reply.body)

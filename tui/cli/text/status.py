@@ -13,18 +13,18 @@ from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.cli.text.layout import format_table_to_fit, format_time, wrap_lines
 from tui.cli.text.observed_report import (
-    backlog_lines,
-    duplicate_name_lines,
+    format_duplicate_processes,
     format_group_summary,
+    format_link_backlogs,
+    format_recoveries,
     format_ring_summary,
-    recovery_lines,
     truncate_lines,
 )
 from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import member_state_text
 from tui.status.health.restarts import serves_despite_failures
-from tui.status.health.verdict import age_text, verdict
+from tui.status.health.verdict import finding_age_text, verdict
 from tui.status.state.observed import skipped_text
 from tui.status.text.finding_text import describe_finding, uncapitalize
 from tui.view.format import counted, joined
@@ -96,7 +96,9 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
         if finding not in view.adapter_findings or not (finding.cause or finding.next_step):
             lines.append(line.full_text[span.start : span.end])
             continue
-        problem = describe_finding(replace(finding, next_step=""), age_text(view, now, finding))
+        problem = describe_finding(
+            replace(finding, next_step=""), finding_age_text(view, now, finding)
+        )
         lines.append(f"{problem}.")
         if finding.next_step:
             lines.append(f"  Next step: {finding.next_step}.")
@@ -117,11 +119,13 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
         *truncate_lines(list(map(format_ring_summary, named_rings)), "ring", "ring"),
         *truncate_lines(list(map(format_group_summary, report.groups)), "group", "members"),
         *([counted(count, "named process", "named processes")] if count else []),
-        *truncate_lines(duplicate_name_lines(report.named_processes), "duplicate", "status --json"),
         *truncate_lines(
-            list(backlog_lines(report.traffic, report.hint_unit)), "link", "status --json"
+            format_duplicate_processes(report.named_processes), "duplicate", "status --json"
         ),
-        *recovery_lines(report.recoveries),
+        *truncate_lines(
+            list(format_link_backlogs(report.traffic, report.hint_unit)), "link", "status --json"
+        ),
+        *format_recoveries(report.recoveries),
         *(
             f"{reason.text}."
             for reason in report.reasons

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident, expand_per_affected_node
+from cluster.analysis.incidents.model import Incident, one_incident_per_node
 from cluster.api.http_client import HANGS
 from cluster.values.evidence import RequirementKind
 from cluster.values.findings import Finding, Severity
@@ -37,10 +37,10 @@ from tui.status.health.findings import assess_health, health_findings
 from tui.status.health.restarts import predict_stop_impact
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
     NodeState,
-    common_ring,
+    most_common_ring,
     refuses_writes,
     replicas_per_member,
     state_of,
@@ -303,7 +303,7 @@ class Status(Struct, frozen=True):
 def build_status(view: ClusterView, now: int) -> Status:
     """Build the output of `status --json` from a cluster view."""
     membership = member_agreement(view, now)
-    table = common_ring(view.nodes, now)
+    table = most_common_ring(view.nodes, now)
     owned = owned_partitions(view, table, membership) if table is not None else {}
     total = sum(replicas_per_member(table).values()) if table is not None else 0
     shares = {name: _replica_share(view, len(owned.get(name, ())), total) for name in view.nodes}
@@ -323,16 +323,18 @@ def build_status(view: ClusterView, now: int) -> Status:
         nodes=nodes,
         incidents=[
             with_operator_advice(view, incident)
-            for incident in expand_per_affected_node(view.incidents)
+            for incident in one_incident_per_node(view.incidents)
         ],
         ring=None
         if table is None
         else RingStatus(table.partitions, table.replicas, table.digest, table.slots),
-        reasons=[_to_reason(view, alarm) for alarm in alerts],
+        reasons=[_finding_to_reason(view, alarm) for alarm in alerts],
         notices=[
-            _to_reason(view, finding) for finding in health_findings(view, now) if not finding.alarm
+            _finding_to_reason(view, finding)
+            for finding in health_findings(view, now)
+            if not finding.alarm
         ],
-        skipped_checks=_skipped_statuses(observed.skipped_checks),
+        skipped_checks=_skipped_check_statuses(observed.skipped_checks),
         groups=list(map(group_status, observed.groups)),
         rings=[ring_status(view, now, each) for each in observed.rings],
         ring_count=observed.ring_total,
@@ -341,20 +343,21 @@ def build_status(view: ClusterView, now: int) -> Status:
         named_processes=process_statuses(view, now),
         named_process_count=observed.process_total,
         recoveries=[
-            recovery_status(r if alerts else _drop_manual_stages(r)) for r in observed.recoveries
+            recovery_status(r if alerts else _without_operator_stages(r))
+            for r in observed.recoveries
         ],
         verified=bool(assessment.evidence.members) and not assessment.unverified,
-        unverified=_skipped_statuses(assessment.unverified),
+        unverified=_skipped_check_statuses(assessment.unverified),
         single_points_of_failure=list(tolerance.single_points),
         operations=list(tolerance.operations),
     )
 
 
-def _skipped_statuses(checks: Iterable[SkippedCheck]) -> list[SkippedCheckStatus]:
+def _skipped_check_statuses(checks: Iterable[SkippedCheck]) -> list[SkippedCheckStatus]:
     return [SkippedCheckStatus(c.subject, c.reason, list(c.nodes)) for c in checks]
 
 
-def _drop_manual_stages(recovery: NodeRecovery) -> NodeRecovery:
+def _without_operator_stages(recovery: NodeRecovery) -> NodeRecovery:
     """Remove the stages that ask an operator to bring the node back. Only an alarm justifies them."""
     stages = (s for s in recovery.stages if s.state != "manual" or s.after_return or s.total)
     return replace(recovery, stages=tuple(stages))
@@ -409,10 +412,10 @@ def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) ->
                 list(need.notes),
             )
         )
-    return PredictionStatus(stopped, outcome, rows, failovers, _skipped_statuses(doubts))
+    return PredictionStatus(stopped, outcome, rows, failovers, _skipped_check_statuses(doubts))
 
 
-def _to_reason(view: ClusterView, finding: Finding) -> Reason:
+def _finding_to_reason(view: ClusterView, finding: Finding) -> Reason:
     return Reason(
         word=finding.code,
         text=full_finding_text(view, finding),
@@ -440,7 +443,7 @@ UNANSWERED: Final = {
 
 def unreachable_status(error: CommandError) -> Status:
     """Build the output of `status --json` for the case that no node could be queried."""
-    code = _unreachable_code(error.kind)
+    code = _unreachable_reason_code(error.kind)
     return Status(
         verdict=str(error),
         architecture=None,
@@ -451,18 +454,18 @@ def unreachable_status(error: CommandError) -> Status:
         ring=None,
         reasons=[Reason(code, str(error), [], impact=str(error))],
         addresses=[
-            AddressStatus(address, _unreachable_code(each.kind), str(each))
+            AddressStatus(address, _unreachable_reason_code(each.kind), str(each))
             for address, each in error.by_address.items()
         ],
     )
 
 
-def _unreachable_code(error_kind: str) -> str:
+def _unreachable_reason_code(error_kind: str) -> str:
     return error_kind if error_kind in UNANSWERED else "no-answer"
 
 
 def _is_ownership_disputed(
-    view: ClusterView, membership: Agreement, alerts: Sequence[Finding]
+    view: ClusterView, membership: MemberViews, alerts: Sequence[Finding]
 ) -> bool:
     """Return whether the nodes persistently disagree about who owns the partitions. A brief
     disagreement while a change propagates doesn't count.
@@ -507,15 +510,19 @@ def _application_status(running: RunningApplication) -> ApplicationStatus:
     return ApplicationStatus(running.name, running.version, rows)
 
 
-def _replica_share(view: ClusterView, owned: int, total: int) -> float | None:
+def _replica_share(view: ClusterView, owned_count: int, total_count: int) -> float | None:
     """Return the fraction of all partition replicas that a node owns. Return None for an external
     system that has no partitions.
     """
-    return owned / total if total else 0.0 if engine_info(view) is None else None
+    return owned_count / total_count if total_count else 0.0 if engine_info(view) is None else None
 
 
 def _node_status(
-    view: ClusterView, node: NodeView, membership: Agreement, now: int, replica_share: float | None
+    view: ClusterView,
+    node: NodeView,
+    membership: MemberViews,
+    now: int,
+    replica_share: float | None,
 ) -> NodeStatus:
     nodes = view.nodes
     state: NodeState = state_of(node, membership, now)

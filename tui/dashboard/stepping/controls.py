@@ -12,13 +12,13 @@ from msgspec.structs import replace
 from cluster.lab.lab_facts import LabError
 from cluster.values.steps import StepCommand, StepMessage, StepState, StepVerb
 from tui.dashboard.feed import FactFeed
-from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.names import Action
 from tui.view.format import capitalized
 from tui.view.model import ClusterView
-from tui.view.stepping import Steppable, StepView
+from tui.view.stepping import StepModeView, Steppable
 
 SIMULATOR_ONLY: Final = (
     "Only the simulator can control single messages. Start it with the sim command."
@@ -33,14 +33,18 @@ _MESSAGE_VERBS: Final[dict[Action, StepVerb]] = {"node": "deliver", "drop": "dro
 _MOVES: Final[dict[Action, int]] = {"next_node": 1, "previous_node": -1, "right": 1, "left": -1}
 
 
-class StepControls:
+class StepModeControls:
     """The selection in step mode. Keys are handled in order, each after the previous step is done."""
 
     def __init__(
-        self, state: DashboardState, feed: FactFeed, keys: KeyControls, source: Steppable | None
+        self,
+        state: DashboardState,
+        feed: FactFeed,
+        keys: KeyValueControls,
+        source: Steppable | None,
     ) -> None:
         self._state, self._feed, self._keys, self.source = state, feed, keys, source
-        self.view: StepView | None = None
+        self.view: StepModeView | None = None
         self.on_undo: Callable[[ClusterView], None] = lambda _view: None
         """Callback that returns the dashboard to the view of an earlier step."""
         self._views: dict[int, ClusterView] = {}
@@ -67,7 +71,7 @@ class StepControls:
         if old is None:
             self._feed.playback.apply_command("live", self._feed.live_time())
             self._state.selection = open_screen(self._state.selection, self._state.step_screen)
-        self.view = StepView(
+        self.view = StepModeView(
             new, _default_selection_index(new), old is not None and old.shows_background
         )
         if old is not None and new.steps < old.state.steps and new.steps in self._views:

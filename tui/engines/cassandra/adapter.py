@@ -28,7 +28,7 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
 from tui.engines.cassandra.connection import Credentials
-from tui.engines.cassandra.evidence import collect_evidence, skipped_checks
+from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
 from tui.engines.cassandra.recovery import RepairTracker
@@ -160,7 +160,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         yield from health.check_health(state)
         yield from self._recovery.check_pending_repairs(state)
         # A joining node has no open client port, and `availability` reports hung owners.
-        covered = {*state.joining, *availability.unresponsive_owners(state, "timeout")}
+        covered = {*state.joining, *availability.owners_with_poll_error(state, "timeout")}
         compared = {name: reply for name, reply in replies.items() if not reply.is_probe}
         yield from super().check(compared, {n: e for n, e in errors.items() if n not in covered})
 
@@ -168,9 +168,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return collect_evidence(self._state) if self._state else None
+        return collect_health_evidence(self._state) if self._state else None
 
-    def _update_state(self) -> ClusterState | None:
+    def _rebuild_cluster_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""
         endpoints, at = self.poller.endpoints, clock.now()
         replies = {e.reply.name: e.reply for e in endpoints if e.reply and e.error is None}
@@ -210,7 +210,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             endpoint.primary = True
 
     async def report(self, responded: Sequence[Endpoint[NodeReport]], every_us: int) -> Poll:
-        is_first, state = self._state is None, self._update_state()
+        is_first, state = self._state is None, self._rebuild_cluster_state()
         # Without these polls, an earlier failure would appear to happen after the first report.
         for _ in range(FIRST_POLLS_MAX if is_first else 0):
             if state is None or not state.has_pending_estimate:
@@ -219,7 +219,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             await self.wait()
             await self.poller.poll_due_endpoints()
             responded = [e for e in self.poller.endpoints if e.error is None]
-            state = self._update_state()
+            state = self._rebuild_cluster_state()
         responded = [e for e in responded if e.reply and not e.reply.is_probe]
         if state is None:
             return await super().report(responded, every_us)
@@ -235,15 +235,15 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             poll,
             unsettled=measuring,
             measuring=measuring,
-            recovery=tuple(self._recovery.stages(state)),
+            recovery=tuple(self._recovery.recovery_stages(state)),
             skipped_checks=tuple(skipped_checks(state)),
         )
 
 
-def _member_state(verdict: Liveness) -> MemberState:
-    if verdict.up:
+def _member_state(liveness: Liveness) -> MemberState:
+    if liveness.up:
         return MemberState.ALIVE
-    return MemberState.SUSPECT if verdict.suspected else MemberState.DEAD
+    return MemberState.SUSPECT if liveness.suspected else MemberState.DEAD
 
 
 @lru_cache(maxsize=16)

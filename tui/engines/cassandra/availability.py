@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.cassandra.liveness import PAUSE_US
-from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
+from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, replicas_of_unavailable_ranges
 from tui.engines.cassandra.replies import HIBERNATING, REMOVING, STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, format_percent
 from tui.engines.errors import PollErrorKind
@@ -111,7 +111,7 @@ def _find_shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Re
     for group in state.groups:
         for level, dc, needed in state.levels_to_check(group):
             counted_nodes = {name for name in live if dc in (ANY_DC, state.owners[name].dc)}
-            ranges = under_replicated_ranges(group.layout, counted_nodes, needed)
+            ranges = replicas_of_unavailable_ranges(group.layout, counted_nodes, needed)
             if ranges.share:
                 yield ReplicaShortage(level, dc, group, ranges)
 
@@ -172,7 +172,7 @@ def _quorum_finding(
     brief = f"{with_verb(names, 'is', 'are')} {condition}"
     cause = f"{brief} ({_describe_dcs_and_racks(state, names)})"
     live = state.owners.keys() - state.down
-    if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
+    if not dc and (lost := replicas_of_unavailable_ranges(group.layout, live, 1).share):
         impact += f", and {format_percent(lost)} of {group.names[0]} has no live replica"
     if any(shortage.group.is_system_auth for shortage in shortages):
         cause += f", so logins can {'fail' if group.is_system_auth else 'fail too'}"
@@ -205,7 +205,7 @@ def _dead_owner_finding(
     impact = "Fewer replicas are available"
     rings: tuple[str, ...] = ()
     for group in state.groups:
-        ranges = under_replicated_ranges(group.layout, live, len(group.layout.owners[0]))
+        ranges = replicas_of_unavailable_ranges(group.layout, live, len(group.layout.owners[0]))
         if not ranges.nodes.isdisjoint(dead):
             impact = f"{format_percent(ranges.share)} of {group.label} has a replica down"
             rings = group.names
@@ -301,7 +301,7 @@ def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFindi
     yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
 
 
-def unresponsive_owners(state: ClusterState, kind: PollErrorKind) -> tuple[NodeId, ...]:
+def owners_with_poll_error(state: ClusterState, kind: PollErrorKind) -> tuple[NodeId, ...]:
     """Return the owners that no node considers down, although polling them fails in one way."""
     return sort_nodes(
         [n for n in state.owners.keys() - state.down if state.error_kind_of(n) == kind]
@@ -310,7 +310,7 @@ def unresponsive_owners(state: ClusterState, kind: PollErrorKind) -> tuple[NodeI
 
 def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report owners that serve no clients, although no node considers them down."""
-    if names := unresponsive_owners(state, "refused"):
+    if names := owners_with_poll_error(state, "refused"):
         verdicts = [r.verdicts[n] for r in state.reports.values() for n in names if n in r.verdicts]
         cause = step = short_step = ""
         if any(v.advanced for v in verdicts) and not any(v.pending for v in verdicts):
@@ -326,7 +326,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             next_step=step, short_step=short_step, subcode="client-port-closed",
         )  # fmt: skip
         yield CandidateFinding(finding)
-    names = unresponsive_owners(state, "timeout")
+    names = owners_with_poll_error(state, "timeout")
     if names and state.slow:
         finding = Finding(
             "node-silent", f"{with_verb(names, 'responds', 'respond')} slowly",
@@ -341,7 +341,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             short_step=f"resume or restart {joined(names, 2)}", subcode="member-hung",
         )  # fmt: skip
         yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
-    failing = unresponsive_owners(state, "not-ready")
+    failing = owners_with_poll_error(state, "not-ready")
     if names := tuple(n for n in failing if not isinstance(state.errors[n], SlowQueryError)):
         finding = Finding(
             "queries-refused", f"Requests through {joined(names)} fail", state.errors[names[0]].detail,

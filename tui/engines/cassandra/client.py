@@ -23,9 +23,9 @@ from tui.engines.cassandra.connection import (
     Credentials,
     QueryError,
 )
-from tui.engines.cassandra.links import LinkTracker
+from tui.engines.cassandra.links import BrokenLinkTracker
 from tui.engines.cassandra.liveness import CONFIRM_US, PeerLivenessTracker
-from tui.engines.cassandra.overload import DropTracker
+from tui.engines.cassandra.overload import DroppedMessageTracker
 from tui.engines.cassandra.placement import TokenOwner, parse_replication_factors
 from tui.engines.cassandra.replies import (
     ALLOWED,
@@ -35,16 +35,16 @@ from tui.engines.cassandra.replies import (
     TABLES,
     GossipRow,
     HintRow,
-    InboundRow,
+    InternodeInboundRow,
+    InternodeOutboundRow,
     KeyspaceRow,
     Liveness,
-    LocalRow,
     NodeReport,
-    OutboundRow,
     PeerRow,
     Row,
     SettingRow,
     StreamRow,
+    SystemLocalRow,
     Topology,
     VersionRow,
     decode_rows,
@@ -52,12 +52,12 @@ from tui.engines.cassandra.replies import (
     parse_major_minor,
     parse_name_list,
     parse_tokens,
-    probe_where_clauses,
+    where_clauses_by_row_type,
 )
-from tui.engines.errors import PollError, SystemWording, classify_connection_error
+from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 from tui.engines.poller import Endpoint, SlowQueryError
 
-TERMS: Final = SystemWording("Cassandra node", "cassandra")
+TERMS: Final = ErrorMessageTerms("Cassandra node", "cassandra")
 MURMUR3: Final = "Murmur3Partitioner"
 TOPOLOGY_US: Final = 30_000_000
 """Microseconds between two reads of the tokens, keyspaces and settings while nothing changes."""
@@ -65,7 +65,7 @@ FOLLOW_UP_US: Final = 3_000_000
 """Microseconds after a change at which they are read again, because the tables lag behind gossip."""
 GOSSIP_WAIT_S: Final = 4.0
 """Seconds to wait for `gossip_info` after the node has answered the other queries."""
-OPTIONAL: Final = (SettingRow, OutboundRow, InboundRow, HintRow, StreamRow)
+OPTIONAL: Final = (SettingRow, InternodeOutboundRow, InternodeInboundRow, HintRow, StreamRow)
 
 
 class NodeNames:
@@ -101,8 +101,8 @@ class CassandraClient:
         """The conditions of a probe. They are empty for a primary endpoint."""
         self._gossip_query: asyncio.Task[tuple[GossipRow, ...]] | None = None
         self._liveness = PeerLivenessTracker()
-        self._links = LinkTracker()
-        self._drops = DropTracker()
+        self._links = BrokenLinkTracker()
+        self._drops = DroppedMessageTracker()
         self._topology: Topology | None = None
         self._topology_due = 0
         self._membership: object = None
@@ -123,8 +123,8 @@ class CassandraClient:
                 await self._check_version(connection)
                 self._conditions = {}
                 if not self._endpoint.primary:
-                    self._conditions = probe_where_clauses(
-                        *await self._read_table(connection, LocalRow)
+                    self._conditions = where_clauses_by_row_type(
+                        *await self._read_table(connection, SystemLocalRow)
                     )
             return await self._read_node(connection)
         except QueryError as error:
@@ -157,7 +157,7 @@ class CassandraClient:
         permission to read it, return no rows.
         """
         table, statement = TABLES[row_type], ALLOWED[row_type] + self._conditions.get(row_type, "")
-        if row_type in (PeerRow, InboundRow) and self._conditions:
+        if row_type in (PeerRow, InternodeInboundRow) and self._conditions:
             return ()
         try:
             rows = decode_rows(row_type, await connection.query(statement))
@@ -203,8 +203,8 @@ class CassandraClient:
         query = self._gossip_query or asyncio.create_task(self._read_table(connection, GossipRow))
         self._gossip_query = query
         outbound_rows, inbound_rows, hint_rows, stream_rows = await asyncio.gather(
-            self._read_table(connection, OutboundRow),
-            self._read_table(connection, InboundRow),
+            self._read_table(connection, InternodeOutboundRow),
+            self._read_table(connection, InternodeInboundRow),
             self._read_table(connection, HintRow),
             self._read_table(connection, StreamRow),
         )
@@ -252,7 +252,7 @@ class CassandraClient:
     async def _read_topology(self, connection: Connection) -> Topology:
         name_of = self._names.name_of
         (local,), peers, keyspaces, setting_rows = await asyncio.gather(
-            self._read_table(connection, LocalRow),
+            self._read_table(connection, SystemLocalRow),
             self._read_table(connection, PeerRow),
             self._read_table(connection, KeyspaceRow),
             self._read_table(connection, SettingRow),

@@ -166,7 +166,7 @@ class Connection:
 
     async def _request(self, message: object) -> Any:
         if self._failure is not None or self._writer is None:
-            raise self._failure or _reset_error()
+            raise self._failure or _connection_reset_error()
         stream = self._stream = (self._stream + 1) % STREAMS
         future = self._pending[stream] = asyncio.get_running_loop().create_future()
         encode = protocol.ProtocolHandler.encode_message
@@ -175,7 +175,7 @@ class Connection:
         if isinstance(response, protocol.ErrorMessage):
             raise QueryError(response.code, response.message)
         if response is None:
-            raise self._failure or _reset_error()
+            raise self._failure or _connection_reset_error()
         return response
 
     async def _receive_loop(self, reader: asyncio.StreamReader) -> None:
@@ -189,7 +189,9 @@ class Connection:
                     future.set_result(message)
         except Exception as error:
             self._fail_pending_requests(
-                _reset_error() if isinstance(error, asyncio.IncompleteReadError) else error
+                _connection_reset_error()
+                if isinstance(error, asyncio.IncompleteReadError)
+                else error
             )
             self._on_close()
 
@@ -201,7 +203,7 @@ class Connection:
         self._pending.clear()
 
     async def close(self) -> None:
-        self._fail_pending_requests(_reset_error())
+        self._fail_pending_requests(_connection_reset_error())
         if self._writer is not None:
             self._writer.transport.abort()
         await cancel_and_wait(self._receiver)
@@ -221,5 +223,5 @@ async def _read_message(reader: asyncio.StreamReader) -> StreamIdAndMessage:
     return stream, decode(VERSION, *FEATURES, {}, stream, flags, opcode, body, None, None)
 
 
-def _reset_error() -> ConnectionResetError:
+def _connection_reset_error() -> ConnectionResetError:
     return ConnectionResetError(errno.ECONNRESET, "connection closed")

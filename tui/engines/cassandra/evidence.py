@@ -20,11 +20,11 @@ from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
 
 
-def collect_evidence(state: ClusterState) -> Evidence:
+def collect_health_evidence(state: ClusterState) -> Evidence:
     members = () if _unknown_versions(state) else sort_nodes(state.members)
     probed = sort_nodes(state.reports.keys() - state.compared.keys())
     return Evidence(
-        members, (*_keyspace_requirements(state), *_operation_requirements(state)), probed=probed
+        members, (*_keyspace_requirements(state), *_streaming_requirements(state)), probed=probed
     )
 
 
@@ -40,7 +40,7 @@ def _keyspace_requirements(state: ClusterState) -> Iterator[Requirement]:
                 yield Requirement("data", subject, nodes, needed, group.layout)
 
 
-def _operation_requirements(state: ClusterState) -> Iterator[Requirement]:
+def _streaming_requirements(state: ClusterState) -> Iterator[Requirement]:
     """Yield the changes of the ring and the other streams. A change needs all owners until its
     streams show which ones take part.
     """

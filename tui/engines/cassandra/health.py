@@ -31,13 +31,13 @@ def check_health(state: ClusterState) -> Iterator[CandidateFinding]:
     for finding in (*_check_token_maps(state), *_check_schema(state)):
         yield CandidateFinding(finding, CONVERGES_US)
     findings = (
-        *_check_other_clusters(state), *_check_hint_storage(state), *_check_hint_backlog(state),
-        *streams.check_streams(state), *_check_login_replicas(state), *_check_ownership_balance(state),
+        *_check_nodes_of_other_clusters(state), *_check_hint_storage(state), *_check_hint_backlog(state),
+        *streams.check_streams(state), *_check_system_auth_replicas(state), *_check_ownership_balance(state),
     )  # fmt: skip
     yield from map(CandidateFinding, findings)
 
 
-def _check_other_clusters(state: ClusterState) -> Iterator[Finding]:
+def _check_nodes_of_other_clusters(state: ClusterState) -> Iterator[Finding]:
     """Report listed nodes of other clusters. Correcting only their seeds would merge the rings, and
     requests would then go to replicas that don't have the data.
     """
@@ -54,7 +54,7 @@ def _check_other_clusters(state: ClusterState) -> Iterator[Finding]:
         )  # fmt: skip
 
 
-def _check_login_replicas(state: ClusterState) -> Iterator[Finding]:
+def _check_system_auth_replicas(state: ClusterState) -> Iterator[Finding]:
     for group in state.groups:
         replicas = sum(factor for _, factor in group.factors)
         if group.is_system_auth and state.levels_to_check(group)[0].needed == replicas < min(

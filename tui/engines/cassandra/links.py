@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.config import TimeUs
 from cluster.values.members import NodeId
-from tui.engines.cassandra.replies import OutboundRow
+from tui.engines.cassandra.replies import InternodeOutboundRow
 
 BROKEN_US: Final = 2_500_000
 """Microseconds for which messages must wait before a link counts as broken."""
@@ -21,15 +21,17 @@ RETRY_US: Final = 5_000_000
 IsBrokenByPeer = dict[NodeId, bool]
 
 
-class LinkTracker:
+class BrokenLinkTracker:
     """The send queues of one node."""
 
     def __init__(self) -> None:
-        self._waiting: dict[NodeId, tuple[OutboundRow, int]] = {}
+        self._waiting: dict[NodeId, tuple[InternodeOutboundRow, int]] = {}
         """The reading and the time at which each queue was first seen with messages."""
-        self._previous: Mapping[NodeId, OutboundRow] = {}
+        self._previous: Mapping[NodeId, InternodeOutboundRow] = {}
 
-    def update(self, outbound: Mapping[NodeId, OutboundRow], now: TimeUs) -> IsBrokenByPeer:
+    def update(
+        self, outbound: Mapping[NodeId, InternodeOutboundRow], now: TimeUs
+    ) -> IsBrokenByPeer:
         """Record one reading, and return the value of `NodeReport.links`."""
         waiting, links = {}, {}
         for name, row in outbound.items():

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from cluster.config import TimeUs
-from tui.engines.cassandra.replies import InboundRow
+from tui.engines.cassandra.replies import InternodeInboundRow
 
 WATCH_US: Final = 2_000_000
 """Microseconds for which a counter above zero must stay the same before it counts as steady."""
@@ -22,7 +22,7 @@ RECENT_US: Final = 10_000_000
 IsDropping = bool | None
 
 
-class DropTracker:
+class DroppedMessageTracker:
     """The expired messages of one node."""
 
     def __init__(self) -> None:
@@ -30,7 +30,7 @@ class DropTracker:
         self._changed_at = 0
         self._events: list[int] = []
 
-    def update(self, inbound: Iterable[InboundRow], now: TimeUs) -> IsDropping:
+    def update(self, inbound: Iterable[InternodeInboundRow], now: TimeUs) -> IsDropping:
         """Record one reading, and return the value of `NodeReport.drops`."""
         total = sum(row.expired_count for row in inbound)
         self._events = [time for time in self._events if now - time < RECENT_US]

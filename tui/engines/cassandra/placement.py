@@ -72,7 +72,7 @@ def compute_ring_layout(owners: tuple[TokenOwner, ...], factors: FactorsByDc) ->
             i: node.rack if dc else "" for i, node in enumerate(nodes) if dc in (ANY_DC, node.dc)
         }
         tokens = ends if len(racks) == len(nodes) else [t for t in ends if owner_of[t] in racks]
-        chosen = _replicas_per_token([owner_of[token] for token in tokens], racks, factor)
+        chosen = _replica_indexes_per_token([owner_of[token] for token in tokens], racks, factor)
         if chosen and tokens is not ends:
             chosen = [chosen[bisect_left(tokens, end) % len(chosen)] for end in ends]
         replicas = [*map(add, replicas, chosen)] or replicas
@@ -85,7 +85,7 @@ def compute_ring_layout(owners: tuple[TokenOwner, ...], factors: FactorsByDc) ->
     )  # fmt: skip
 
 
-def _replicas_per_token(
+def _replica_indexes_per_token(
     token_owners: Sequence[int], rack_by_node: Mapping[int, str], replication_factor: int
 ) -> list[tuple[int, ...]]:
     """Return the replicas of the range that ends at each token. `token_owners` has the tokens' owners.
@@ -131,13 +131,13 @@ def _pick_rack_aware_replicas(
     return tuple(nodes)
 
 
-def under_replicated_ranges(
-    layout: RingLayout, live: Collection[NodeId], min_replicas: int
+def replicas_of_unavailable_ranges(
+    layout: RingLayout, live_nodes: Collection[NodeId], min_replicas: int
 ) -> ReplicaSet:
-    """Find the ranges that have fewer than `min_replicas` replicas in `live`. Return all replicas of
+    """Find the ranges that have fewer than `min_replicas` replicas in `live_nodes`. Return all replicas of
     those ranges, and the share of the ring that the ranges cover.
     """
     _, share, nodes = degraded_count_share_and_owners(
-        layout, frozenset(layout.members).difference(live), min_replicas
+        layout, frozenset(layout.members).difference(live_nodes), min_replicas
     )
     return ReplicaSet(nodes, share)

@@ -72,7 +72,7 @@ class RepairTracker:
             )  # fmt: skip
             yield CandidateFinding(finding)
 
-    def stages(self, state: ClusterState) -> Iterator[RecoveryStage]:
+    def recovery_stages(self, state: ClusterState) -> Iterator[RecoveryStage]:
         for name in sort_nodes(state.down.intersection(state.owners)):
             action = recovery_action_of(state, name)
             if action is not AWAIT_REPLACEMENT:

@@ -51,7 +51,7 @@ class VersionRow(Struct, frozen=True):
     release_version: str
 
 
-class LocalRow(Struct, frozen=True):
+class SystemLocalRow(Struct, frozen=True):
     broadcast_address: str
     broadcast_port: int
     data_center: str
@@ -109,7 +109,7 @@ class GossipRow(Struct, frozen=True):
         return Address(self.native_address_and_port or "")
 
 
-class OutboundRow(Struct, frozen=True):
+class InternodeOutboundRow(Struct, frozen=True):
     address: str
     port: int
     sent_count: int
@@ -122,7 +122,7 @@ class OutboundRow(Struct, frozen=True):
     successful_connection_attempts: int = 0
 
 
-class InboundRow(Struct, frozen=True):
+class InternodeInboundRow(Struct, frozen=True):
     expired_count: int
     """Number of messages from one peer that the node dropped, because their timeout had passed."""
 
@@ -172,19 +172,19 @@ class StreamRow(Struct, frozen=True):
 
 TABLES: Final[dict[type, str]] = {
     VersionRow: "system.local",
-    LocalRow: "system.local",
+    SystemLocalRow: "system.local",
     PeerRow: "system.peers_v2",
     KeyspaceRow: "system_schema.keyspaces",
     SettingRow: "system_views.settings",
     GossipRow: "system_views.gossip_info",
-    OutboundRow: "system_views.internode_outbound",
-    InboundRow: "system_views.internode_inbound",
+    InternodeOutboundRow: "system_views.internode_outbound",
+    InternodeInboundRow: "system_views.internode_inbound",
     HintRow: "system_views.pending_hints",
     StreamRow: "system_views.streaming",
 }
 _CONDITIONS: Final[dict[type[Struct], str]] = {
     VersionRow: " WHERE key = 'local'",
-    LocalRow: " WHERE key = 'local'",
+    SystemLocalRow: " WHERE key = 'local'",
     SettingRow: " WHERE name IN ('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', "
     "'max_hint_window', 'auth_read_consistency_level')",
 }
@@ -199,12 +199,12 @@ ALLOWED: Final[dict[type, str]] = {row: _select_statement(row) for row in TABLES
 """The only statements that the adapter can send, by the type of their rows."""
 
 
-def probe_where_clauses(local: LocalRow) -> dict[type, str]:
+def where_clauses_by_row_type(local: SystemLocalRow) -> dict[type, str]:
     """Return the conditions that keep the replies of a node small in a cluster of any size."""
     address = ip_address(local.broadcast_address.partition("%")[0])
     return {
         GossipRow: f" WHERE address = '{address}' AND port = {local.broadcast_port}",
-        OutboundRow: " WHERE pending_bytes > 0 ALLOW FILTERING",
+        InternodeOutboundRow: " WHERE pending_bytes > 0 ALLOW FILTERING",
     }
 
 
@@ -293,7 +293,7 @@ class NodeReport(Struct, frozen=True):
     gossip: dict[NodeId, GossipRow]
     verdicts: dict[NodeId, Liveness]
     """The node's opinion of each member that hasn't left, including itself."""
-    outbound: dict[NodeId, OutboundRow]
+    outbound: dict[NodeId, InternodeOutboundRow]
     hints: dict[NodeId, HintRow]
     streams: tuple[tuple[tuple[NodeId, ...], StreamRow], ...]
     """The node's current and recent streams, each with its peers."""

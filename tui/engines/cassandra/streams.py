@@ -34,7 +34,7 @@ def check_streams(state: ClusterState) -> Iterator[Finding]:
     yield from _check_failed_streams(state)
 
 
-def _idle_us(state: ClusterState, row: StreamRow) -> int:
+def _stream_idle_us(state: ClusterState, row: StreamRow) -> int:
     return state.at - to_epoch_us(row.last_updated_at)
 
 
@@ -70,7 +70,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
             if name in peers and to_epoch_us(row.last_updated_at) >= started
         ]  # fmt: skip
         is_streaming = any(row.active for row in rows)
-        idle_us = min((_idle_us(state, row) for row in rows), default=state.at - started)
+        idle_us = min((_stream_idle_us(state, row) for row in rows), default=state.at - started)
         step, short_step = _rejoin_advice(name), f"repeat the join of {name}"
         if name in state.down or name in vanished:
             cause, step = f"{name} is down", f"resume or reconnect it, or {step}"
@@ -107,7 +107,7 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
     reported: set[tuple[NodeId, ...]] = set()
     for name, peers, row in state.streams():
         nodes = sort_nodes({name, *peers})
-        if not row.active or _idle_us(state, row) <= STALLED_US or nodes in reported:
+        if not row.active or _stream_idle_us(state, row) <= STALLED_US or nodes in reported:
             continue
         reported.add(nodes)
         if row.operation == BOOTSTRAP and peers and name not in state.joining:
@@ -122,7 +122,7 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
         first = "check the logs, and the storage port between the nodes"
         yield Finding(
             "move-stuck", f"The {operation_name(row)} stream of {joined(nodes)} is stuck",
-            f"it has {progress} for {duration(_idle_us(state, row))}", nodes,
+            f"it has {progress} for {duration(_stream_idle_us(state, row))}", nodes,
             next_step=f"{first}; as a last resort, {last_resort}", short_step=first, subcode="stream-stuck",
         )  # fmt: skip
 
@@ -138,7 +138,7 @@ def _check_failed_streams(state: ClusterState) -> Iterator[Finding]:
         elif row.failed:
             latest |= {(peer, row.operation): row for peer in peers}
     for (name, operation), row in sorted(latest.items(), key=lambda entry: entry[0][0]):
-        age_us, member = max(0, _idle_us(state, row)), state.gossip.get(name)
+        age_us, member = max(0, _stream_idle_us(state, row)), state.gossip.get(name)
         cause = f"a stream failed {duration(age_us)} ago"
         if operation == DECOMMISSION and row.failed and member and member.status == LEAVING:
             yield Finding(

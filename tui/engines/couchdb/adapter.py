@@ -26,8 +26,8 @@ from cluster.values.observed import SkippedCheck, SystemTraits
 from cluster.values.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, format_address, parse_connect_options
 from tui.engines.base import PollingAdapter
-from tui.engines.checks import SETTLE_US, check_versions, unknown_addresses
-from tui.engines.couchdb.advice import choose_repair_step, with_only_this_advice
+from tui.engines.checks import SETTLE_US, check_versions, unidentified_seed_addresses
+from tui.engines.couchdb.advice import choose_repair_step, replace_repair_advice
 from tui.engines.couchdb.client import (
     ALLOWED,
     REQUEST_TIMEOUT_S,
@@ -38,10 +38,10 @@ from tui.engines.couchdb.client import (
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
-from tui.engines.couchdb.evidence import collect_evidence, find_skipped_checks
+from tui.engines.couchdb.evidence import collect_health_evidence, find_skipped_checks
 from tui.engines.couchdb.health import RISKS, check_cluster
-from tui.engines.couchdb.phrases import databases_to_list
-from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
+from tui.engines.couchdb.phrases import first_few_databases
+from tui.engines.couchdb.recovery import CatchUpProgress, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import database_sort_key
 from tui.engines.errors import PollError
@@ -95,7 +95,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._seen: dict[NodeId, None] = {}
         """The current and former members, in the order in which they were first listed."""
         self._differing: list[str] = []
-        self._catch_ups: list[CatchUp] = []
+        self._catch_ups: list[CatchUpProgress] = []
         self._first_poll_at = 0
         self._has_found_database = not database
         self._unknown_database: PollError | None = None
@@ -150,7 +150,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if self._state is None:
             return
         yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
-        yield from self._check_addresses(self._state)
+        yield from self._check_unresponsive_seeds(self._state)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
         if not self.copies.passes and (total := self.copies.total):
             impact = f"Copies were compared for {self.copies.scheduled_range_count:,} of {total:,} shard ranges"
@@ -158,11 +158,11 @@ class CouchAdapter(PollingAdapter[NodeReply]):
                 Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
             )
 
-    def _check_addresses(self, state: ClusterState) -> Iterator[CandidateFinding]:
+    def _check_unresponsive_seeds(self, state: ClusterState) -> Iterator[CandidateFinding]:
         """Report listed addresses that don't respond, unless the members that are down explain them.
         Any member that hasn't responded can have such an address, because CouchDB reports none.
         """
-        addresses = unknown_addresses(self.poller.endpoints)
+        addresses = unidentified_seed_addresses(self.poller.endpoints)
         unplaced = state.members - {e.id for e in self.poller.endpoints if e.listed or e.reply}
         if len(addresses) > len(unplaced.intersection(state.down)):
             finding = unknown_address_finding(self.terms.server, addresses)
@@ -178,7 +178,9 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Evidence | None:
         del replies, errors
         state = self._state
-        return collect_evidence(state, self._catch_ups, self.copies.faults) if state else None
+        return (
+            collect_health_evidence(state, self._catch_ups, self.copies.faults) if state else None
+        )
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:
         state = self._state = self._build_cluster_state()
@@ -195,22 +197,22 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if self._unknown_database is not None:
             return Poll(clock.now(), every_us, {}, unsettled=is_starting)
         if self.copies.rounds or not (is_starting or is_loading):
-            self._recovery.start_verifications(state, clock.now())
+            self._recovery.start_catch_up_checks(state, clock.now())
             wait_s = ROUND_WAIT_S if self.copies.rounds else FIRST_ROUND_WAIT_S
-            await self._copy_reader.run_round_if_due(state, wait_s)
-        self._recovery.start_verifications(state, clock.now())  # The round can have found a lag.
+            await self._copy_reader.read_shards_if_due(state, wait_s)
+        self._recovery.start_catch_up_checks(state, clock.now())  # The round can have found a lag.
         self._catch_ups = self._recovery.measure_catch_ups(state, clock.now())
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
         measuring = is_starting or is_loading or self.copies.is_first_result_pending
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
         step = choose_repair_step(state, self._catch_ups, self.copies.faults)
-        stages = self._recovery.stages(state, self._catch_ups)
+        stages = self._recovery.recovery_stages(state, self._catch_ups)
         has_alarm = any(finding.alarm for finding in poll.findings)
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
-            findings=_mark_if_clients_served(
-                with_only_this_advice(_without_duplicates(poll.findings), step)
+            findings=_with_clients_served_flag(
+                replace_repair_advice(_without_superseded_alarms(poll.findings), step)
             ),
             unsettled=poll.unsettled or measuring,
             measuring=measuring,
@@ -229,7 +231,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._has_found_database |= any(self._database in maps for maps in all_maps)
         if self._has_found_database:
             return None
-        names = databases_to_list(state.maps.by_database)
+        names = first_few_databases(state.maps.by_database)
         listed = ", ".join(names[:DATABASES_LISTED]) + ", ..." * (len(names) > DATABASES_LISTED)
         choices = f"Choose from: {listed}" if names else "The cluster has no databases"
         return PollError("bad-option", f"no database is named {self._database}. {choices}")
@@ -248,7 +250,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         ]  # fmt: skip
         if not removed:
             return state
-        self.poller.forget(removed)
+        self.poller.stop_polling(removed)
         return self._build_cluster_state()
 
     def _track_member_and_map_changes(self, state: ClusterState) -> None:
@@ -295,7 +297,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         await self._http.close()
 
 
-def _without_duplicates(findings: Sequence[Finding]) -> list[Finding]:
+def _without_superseded_alarms(findings: Sequence[Finding]) -> list[Finding]:
     """Drop the alarms that linger from an earlier poll, if a current alarm replaces them."""
     first: dict[tuple[str, tuple[str, ...]], Finding] = {}
     for finding in findings:
@@ -303,7 +305,7 @@ def _without_duplicates(findings: Sequence[Finding]) -> list[Finding]:
     return list(first.values())
 
 
-def _mark_if_clients_served(findings: Sequence[Finding]) -> tuple[Finding, ...]:
+def _with_clients_served_flag(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Set `clients_served` on the first finding if there are alarms and all of them have a subcode
     in `RISKS`.
     """

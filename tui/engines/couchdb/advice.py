@@ -18,11 +18,11 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.couchdb.availability import Severity, find_shortage
+from tui.engines.couchdb.availability import Severity, find_replica_shortage
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases, name_or_count
-from tui.engines.couchdb.recovery import CatchUp
+from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
 
@@ -34,7 +34,7 @@ _SHORTAGES: Final = ("no-live-copy", "below-quorum", "copies-down", "idle-member
 OldAndNewName = tuple[NodeId, NodeId]
 
 
-class Step(NamedTuple):
+class RepairStep(NamedTuple):
     """An action for the operator."""
 
     text: str
@@ -46,8 +46,8 @@ class Step(NamedTuple):
 
 
 def choose_repair_step(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
-) -> Step | None:
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress], faults: Mapping[Shard, ReplicaStates]
+) -> RepairStep | None:
     """Return the next action, or None if no node or copy needs one."""
     return (
         _step_to_stop_divergence(state)
@@ -63,7 +63,7 @@ def choose_repair_step(
     )
 
 
-def with_only_this_advice(findings: Sequence[Finding], step: Step | None) -> list[Finding]:
+def replace_repair_advice(findings: Sequence[Finding], step: RepairStep | None) -> list[Finding]:
     """Return the findings with `step` on the first alarm that it resolves, and with no other step.
 
     If `step` is None, the first alarm that has a step of its own keeps that step.
@@ -83,16 +83,16 @@ def with_only_this_advice(findings: Sequence[Finding], step: Step | None) -> lis
 
 
 def _holds_last_complete_copy(
-    state: ClusterState, nodes: Collection[NodeId], catch_ups: Sequence[CatchUp]
+    state: ClusterState, nodes: Collection[NodeId], catch_ups: Sequence[CatchUpProgress]
 ) -> bool:
     """Return whether one of `nodes` owns a range that has no complete copy on a running node."""
     incomplete = (each.node for each in catch_ups if each.may_lack_documents)
     unusable = frozenset((*state.down, *state.hung, *state.removed_owners, *incomplete))
-    shortage = find_shortage(state.maps, unusable, Severity.NO_COPY)
+    shortage = find_replica_shortage(state.maps, unusable, Severity.NO_COPY)
     return shortage is not None and not shortage.owners.isdisjoint(nodes)
 
 
-def _step_to_stop_divergence(state: ClusterState) -> Step | None:
+def _step_to_stop_divergence(state: ClusterState) -> RepairStep | None:
     if not state.databases_created_twice:
         return None
     name = state.databases_created_twice[0]
@@ -101,44 +101,48 @@ def _step_to_stop_divergence(state: ClusterState) -> Step | None:
         f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name))}, and replicate it "
         "in both directions before the nodes reconnect, because that hides one side's documents"
     )
-    return Step(text, short, ("created-twice",))
+    return RepairStep(text, short, ("created-twice",))
 
 
 def _step_to_restore_nodes(
-    state: ClusterState, catch_ups: Sequence[CatchUp], *, has_disk_faults: bool
-) -> Step | None:
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress], *, has_disk_faults: bool
+) -> RepairStep | None:
     if hung := sort_nodes(state.hung & state.members):
         short = f"resume or restart {name_or_count(hung)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
         checks = "check the process state (ps), the host's load and the network"
         text = f"{checks}, and resume or restart {joined(hung)} if the process hangs"
-        return Step(text, short, subcodes)
+        return RepairStep(text, short, subcodes)
     if not (down := state.down):
         return None
     # The losing revision of a shard map can name a node that the winning revision doesn't.
     is_certain = state.maps.complete and not state.shard_map_conflicts
     if is_certain and {*down} <= {*state.idle_members}:
         text = f"start {joined(down)}, or delete a name that is no longer in use from _nodes"
-        return Step(text, f"start {name_or_count(down)}, or delete it from _nodes", _SHORTAGES)
+        return RepairStep(
+            text, f"start {name_or_count(down)}, or delete it from _nodes", _SHORTAGES
+        )
     if is_certain and (renamed := _find_renamed_node(state)):
         old, new = renamed
         text = (
             f"start {old}; if {new} is the same node under a new name, restore -name in its vm.args"
         )
-        return Step(text, f"start {old}", _SHORTAGES)
+        return RepairStep(text, f"start {old}", _SHORTAGES)
     start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
     short = start if len(down) == 1 else short
     if not state.stopped.issuperset(down):
         text = f"check whether {joined(down)} can be reached from the other nodes' hosts"
         short = f"check {name_or_count(down)}"
-        return Step(f"{text}; start a stopped node with its own data directory", short, _SHORTAGES)
+        return RepairStep(
+            f"{text}; start a stopped node with its own data directory", short, _SHORTAGES
+        )
     if _holds_last_complete_copy(state, down, catch_ups):
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
-        return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
+        return RepairStep(f"{start} with {data} the only copies", short, _SHORTAGES, start)
     if len(down) > 1 or has_disk_faults or not is_certain:
-        return Step(start, short, _SHORTAGES)
-    return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
+        return RepairStep(start, short, _SHORTAGES)
+    return RepairStep(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
 
 def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
@@ -149,7 +153,7 @@ def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
     return None
 
 
-def _step_to_reconnect(state: ClusterState) -> Step | None:
+def _step_to_reconnect(state: ClusterState) -> RepairStep | None:
     if (name := next(filter(state.disconnected_peers, state.replies), None)) is None:
         return None
     text = (
@@ -157,10 +161,12 @@ def _step_to_reconnect(state: ClusterState) -> Step | None:
         f"cookie in vm.args; GET /_node/{state.disconnected_peers(name)[0]}/_system on {name} "
         "retries at once; create no database until they reconnect"
     )
-    return Step(text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected"))
+    return RepairStep(
+        text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected")
+    )
 
 
-def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> Step | None:
+def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep | None:
     if not (nodes := sort_nodes(node for copies in faults.values() for node in copies)):
         return None
     text = f"check the free disk space and the log of {joined(nodes)}, and keep the shard files"
@@ -168,20 +174,20 @@ def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> Step | None:
         database = quote(min(faults).database, safe="")
         text += f"; if there is space again, run POST /{database}/_compact"
     short = f"check the disk of {name_or_count(nodes)}"
-    return Step(text, short, ("write-failed", "copy-unreadable"), short)
+    return RepairStep(text, short, ("write-failed", "copy-unreadable"), short)
 
 
-def _step_to_prevent_join(state: ClusterState) -> Step | None:
+def _step_to_prevent_join(state: ClusterState) -> RepairStep | None:
     for name in state.outsiders:
         if databases := state.databases_conflicting_with(name):
             text = (
                 f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
             )
-            return Step(f"{text}; follow {_JOIN}", f"don't add {name}", ("same-name",))
+            return RepairStep(f"{text}; follow {_JOIN}", f"don't add {name}", ("same-name",))
     return None
 
 
-def _step_to_join(state: ClusterState) -> Step | None:
+def _step_to_join(state: ClusterState) -> RepairStep | None:
     if not state.outsiders:
         return None
     text = "remove the node from the address"
@@ -193,26 +199,28 @@ def _step_to_join(state: ClusterState) -> Step | None:
     elif len(replies) > 1:
         reason = "check one node at a time before you add it, because their databases can conflict"
     else:
-        return Step(
+        return RepairStep(
             f"add the node to _nodes, or {text}", "add the node to _nodes", ("not-a-member",)
         )
-    return Step(f"{text}; {reason}", text, ("not-a-member",))
+    return RepairStep(f"{text}; {reason}", text, ("not-a-member",))
 
 
-def _step_to_fix_shard_map(state: ClusterState) -> Step | None:
+def _step_to_fix_shard_map(state: ClusterState) -> RepairStep | None:
     if not state.maps.invalid_databases:
         return None
     text = f"correct /_node/_local/_dbs/{quote(state.maps.invalid_databases[0], safe='')}"
-    return Step(text, "correct the shard map", ("map-invalid",))
+    return RepairStep(text, "correct the shard map", ("map-invalid",))
 
 
-def _step_to_recover_documents(state: ClusterState) -> Step | None:
+def _step_to_recover_documents(state: ClusterState) -> RepairStep | None:
     if not state.shard_map_conflicts:
         return None
-    return Step(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
+    return RepairStep(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
 
 
-def _step_to_move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def _step_to_move_shards(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress]
+) -> RepairStep | None:
     # A map that hasn't been read yet could show that the removed node has the only copies.
     if not (removed := state.removed_owners) or not state.maps.complete:
         return None
@@ -223,44 +231,49 @@ def _step_to_move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> S
             f"start {names} with the only copies, and add {'it' if len(removed) == 1 else 'them'}"
         )
         short = f"add {name_or_count(removed)} to _nodes again"
-        return Step(f"{text} to _nodes again", short, subcodes)
-    candidates = {*state.idle_members, *state.in_maintenance} - state.maps.co_owners(removed)
+        return RepairStep(f"{text} to _nodes again", short, subcodes)
+    candidates = {
+        *state.idle_members,
+        *state.in_maintenance,
+    } - state.maps.nodes_sharing_ranges_with(removed)
     if len(removed) > 1 or len(candidates) != 1:
-        return Step(f"follow {_REPLACE}", f"see {_REPLACE}", subcodes)
+        return RepairStep(f"follow {_REPLACE}", f"see {_REPLACE}", subcodes)
     (old,), (new,) = removed, candidates
     if new not in state.in_maintenance:
         text = f"set {_SETTING} to true on {new} (step 2 of {_REPLACE})"
-        return Step(text, f"put {new} in maintenance mode", subcodes)
+        return RepairStep(text, f"put {new} in maintenance mode", subcodes)
     text = f"replace {old} with {new} in each shard map (step 3 of {_REPLACE})"
-    return Step(text, f"move the shards to {new}", subcodes)
+    return RepairStep(text, f"move the shards to {new}", subcodes)
 
 
-def _step_to_finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def _step_to_finish_catch_up(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress]
+) -> RepairStep | None:
     subcodes = (*_SHORTAGES[:2], "maintenance-mode", "catching-up", "copies-behind")
     if ready := sort_nodes(c.node for c in catch_ups if c.is_done and c.in_maintenance):
         text = f"set {_SETTING} to false on {joined(ready)}"
         short = f"end maintenance mode on {name_or_count(ready)}"
-        return Step(text, short, subcodes)
+        return RepairStep(text, short, subcodes)
     for each in catch_ups:
         if each.in_maintenance and each.unevenly_split and not each.remaining:
             short = f"split the remaining copies of {each.unevenly_split[0]}"
             text = f"keep maintenance mode on, and {short}, so that masterless can compare them"
-            return Step(text, short, subcodes)
+            return RepairStep(text, short, subcodes)
     pending = [c for c in catch_ups if not c.is_done and (c.may_lack_documents or not c.blockers)]
     pending = [c for c in pending if c.remaining or c.blockers]
     if unread := sort_nodes(n for c in pending for n in c.blockers if n not in state.replies):
         text = f"let masterless read {joined(unread)}, so that it can compare the copies"
-        return Step(text, f"let masterless read {name_or_count(unread)}", subcodes)
+        return RepairStep(text, f"let masterless read {name_or_count(unread)}", subcodes)
     remedy = ""
     if behind := max((c for c in pending if c.is_behind), key=lambda c: c.is_stalled, default=None):
         short = f"run POST /{quote(behind.databases[0], safe='')}/_sync_shards"
         remedy = f"check the free disk space and the log of {behind.node}, and {short}"
         if behind.is_stalled:
-            return Step(f"{remedy}, because the copies make no progress", short, subcodes)
+            return RepairStep(f"{remedy}, because the copies make no progress", short, subcodes)
     if not (nodes := sort_nodes(c.node for c in pending)):
         return None
     text = f"wait for the copies on {joined(nodes)} to catch up"
     if any(c.in_maintenance for c in pending):
         text = f"keep maintenance mode on, and {text}"
     full = f"{text}; if they make no progress, {remedy}" if remedy else text
-    return Step(full, f"wait for {name_or_count(nodes)} to catch up", subcodes, text)
+    return RepairStep(full, f"wait for {name_or_count(nodes)} to catch up", subcodes, text)

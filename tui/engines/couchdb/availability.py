@@ -79,22 +79,22 @@ class ReplicaShortage(NamedTuple):
         return f"parts of {self.databases:,} databases" if self.databases > 1 else self.percent_text
 
 
-def find_shortage(
-    maps: ShardMaps, unusable: frozenset[NodeId], level: Severity
+def find_replica_shortage(
+    maps: ShardMaps, unusable: frozenset[NodeId], min_severity: Severity
 ) -> ReplicaShortage | None:
-    """Summarize the ranges that are at `level` or worse without the nodes in `unusable`. Return
+    """Summarize the ranges that are at `min_severity` or worse without the nodes in `unusable`. Return
     None if there are no such ranges.
     """
     affected: list[ReplicaShortage] = []
     for placement, names in maps.databases_by_placement.items():
         layout = to_ring_layout(placement)
-        if not layout.members or (level and unusable.isdisjoint(layout.members)):
+        if not layout.members or (min_severity and unusable.isdisjoint(layout.members)):
             continue
-        needed = (1, layout.quorum, layout.replicas)[level]
+        needed = (1, layout.quorum, layout.replicas)[min_severity]
         _, fraction, owners = degraded_count_share_and_owners(layout, unusable, needed)
         if fraction:
             affected.append(
-                ReplicaShortage(level, (names[0],), fraction, len(names), owners & unusable)
+                ReplicaShortage(min_severity, (names[0],), fraction, len(names), owners & unusable)
             )
     if not affected:
         return None
@@ -118,7 +118,7 @@ class _PartitionSide(NamedTuple):
         return self.shortage.level, self.shortage.percent_text
 
 
-def _find_sides_with_shortage(state: ClusterState) -> list[_PartitionSide]:
+def _sides_lacking_replicas(state: ClusterState) -> list[_PartitionSide]:
     """Return the sides that have a shortage, with the most severe shortage first."""
     views: dict[frozenset[tuple[NodeId, AbsenceReason]], list[NodeReply]] = {}
     for reply in state.replies.values():
@@ -132,7 +132,7 @@ def _find_sides_with_shortage(state: ClusterState) -> list[_PartitionSide]:
             absent: dict[NodeId, AbsenceReason] = {
                 n: why for n, why in view if level < Severity.COPY_MISSING or n in state.down
             }
-            if shortage := find_shortage(maps, frozenset(absent), level):
+            if shortage := find_replica_shortage(maps, frozenset(absent), level):
                 sides.append(
                     _PartitionSide(sort_nodes(r.name for r in observers), absent, shortage)
                 )
@@ -144,7 +144,7 @@ def check_availability(state: ClusterState) -> Finding | None:
     """Return a finding for the most severe shortage that affects the clients of any node, or None
     if there is no shortage.
     """
-    sides = _find_sides_with_shortage(state)
+    sides = _sides_lacking_replicas(state)
     if not sides:
         return None
     worst = sides[0]

@@ -25,7 +25,7 @@ from cluster.values.members import Address, NodeId
 from cluster.values.observed import PeerTraffic, SkippedCheck
 from tui.engines.couchdb.copies import ReplicaState, Shard
 from tui.engines.couchdb.replies import (
-    Changes,
+    ChangeFeed,
     Checkpoints,
     FileInfo,
     LoginSettings,
@@ -33,18 +33,18 @@ from tui.engines.couchdb.replies import (
     Membership,
     NodeName,
     NodeReply,
-    SplitJob,
+    ShardSplitJob,
     SplitJobs,
     SystemStats,
     UpStatus,
-    Welcome,
+    WelcomeResponse,
 )
 from tui.engines.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
-from tui.engines.errors import PollError, SystemWording
+from tui.engines.errors import ErrorMessageTerms, PollError
 from tui.engines.http import Decoded, HttpClient
 from tui.engines.poller import Endpoint
 
-TERMS: Final = SystemWording("CouchDB node", "couchdb")
+TERMS: Final = ErrorMessageTerms("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"
 _SHARD: Final = rf"{LOCAL}/shards%2F{RANGE}%2F[\w.~%-]+"
 _SPLIT_JOBS: Final = (
@@ -133,7 +133,7 @@ class CouchClient:
         self._traffic: dict[NodeId, PeerTraffic] = {}
         self._request_counts: Counter[Address] = Counter()
         """The client's request counts when `_stats` was read."""
-        self._splits: tuple[SplitJob, ...] = ()
+        self._splits: tuple[ShardSplitJob, ...] = ()
         self._logins: LoginSettings | None = None
         self._logins_at = 0
         self._bad_placement = ""
@@ -162,8 +162,10 @@ class CouchClient:
     async def close(self) -> None:
         self._identity, self._stats_at, self._logins_at = None, 0, 0
 
-    async def _get_json(self, path: str, kind: type[Decoded]) -> Decoded:
-        return await self._await_with_timeout(self._http.get_json(self._address, path, kind))
+    async def _get_json(self, path: str, response_type: type[Decoded]) -> Decoded:
+        return await self._await_with_timeout(
+            self._http.get_json(self._address, path, response_type)
+        )
 
     async def _await_with_timeout(self, request: Awaitable[Decoded]) -> Decoded:
         """Wait for a request. Raises LoginTimeoutError if only the login hangs, and TimeoutError if
@@ -208,14 +210,14 @@ class CouchClient:
         self._bad_placement = ""
         if placement := cluster.get("placement"):
             members = await self._get_json(_MEMBER_DOCUMENTS, MemberDocuments)
-            self._bad_placement = members.find_unusable_rule(placement)
+            self._bad_placement = members.first_invalid_zone_rule(placement)
 
     async def _update_split_jobs(self) -> None:
         self._splits = tuple(row.doc for row in (await self._get_json(_SPLIT_JOBS, SplitJobs)).rows)
 
     async def _read_name_and_version(self) -> tuple[NodeId, str]:
         # CouchDB verifies a password on every path, and any user may request this one.
-        welcome = await self._get_json("/", Welcome)
+        welcome = await self._get_json("/", WelcomeResponse)
         if re.match(r"[012]\.", welcome.version):
             detail = f"{self._address} runs CouchDB {welcome.version}; 3.0 or later is required"
             raise PollError("other", detail)
@@ -288,7 +290,7 @@ class CouchClient:
         self._endpoint.extend_timeout(PAGE_TIMEOUT_S + REQUEST_TIMEOUT_S)
         try:
             async with asyncio.timeout(PAGE_TIMEOUT_S):
-                changes = (await self._http.get_json(self._address, path, Changes)).results
+                changes = (await self._http.get_json(self._address, path, ChangeFeed)).results
         except TimeoutError:
             self._page_size = MAPS_PER_PAGE_MIN
             return
@@ -308,7 +310,7 @@ def _shard_path(shard: Shard) -> str:
     return f"{LOCAL}/{quote(f'shards/{shard.range}/{shard.database}{shard.suffix}', safe='')}"
 
 
-async def read_copy(http: HttpClient, address: Address, shard: Shard) -> ReplicaState:
+async def read_replica_state(http: HttpClient, address: Address, shard: Shard) -> ReplicaState:
     """Read the document count and update sequence of a shard's replica on one node. Raises
     PollError on failure.
     """
@@ -326,32 +328,32 @@ async def read_copy(http: HttpClient, address: Address, shard: Shard) -> Replica
     return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_truncated)
 
 
-async def read_last_change(
-    http: HttpClient, address: Address, shard: Shard, copy: ReplicaState
+async def with_last_change_seq(
+    http: HttpClient, address: Address, shard: Shard, replica: ReplicaState
 ) -> ReplicaState:
-    """Return `copy` with the sequence number of its last change, or with the error that the node
+    """Return `replica` with the sequence number of its last change, or with the error that the node
     reports for it. Raises PollError on any other failure.
     """
-    if not copy.uuid:
-        return copy
+    if not replica.uuid:
+        return replica
     path = f"{_shard_path(shard)}/_changes?descending=true&limit=1"
     try:
-        changes = await http.get_json(address, path, Changes)
+        changes = await http.get_json(address, path, ChangeFeed)
     except PollError as error:
         if error.kind != "not-ready":
             raise
         return ReplicaState(error=error.detail)
-    return copy._replace(last_change=max((change.seq for change in changes.results), default=0))
+    return replica._replace(last_change=max((change.seq for change in changes.results), default=0))
 
 
-async def read_checkpoints(
-    http: HttpClient, address: Address, shard: Shard, copy: ReplicaState
+async def with_checkpoints(
+    http: HttpClient, address: Address, shard: Shard, replica: ReplicaState
 ) -> ReplicaState:
-    """Return the result of `read_last_change` with the replica's checkpoints added. Raises
+    """Return the result of `with_last_change_seq` with the replica's checkpoints added. Raises
     PollError on failure.
     """
-    copy = await read_last_change(http, address, shard, copy)
-    if not copy.uuid:
-        return copy
+    replica = await with_last_change_seq(http, address, shard, replica)
+    if not replica.uuid:
+        return replica
     checkpoints = await http.get_json(address, _shard_path(shard) + _CHECKPOINTS, Checkpoints)
-    return copy._replace(received=checkpoints.received_seq_by_source(copy.uuid))
+    return replica._replace(received=checkpoints.received_seq_by_source(replica.uuid))

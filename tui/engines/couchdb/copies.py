@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import TimeUs
 from cluster.values.members import NodeId
-from tui.engines.couchdb.shard_maps import ShardMaps, comparable_ranges
+from tui.engines.couchdb.shard_maps import ShardMaps, subranges_by_range
 
 FIRST_ROUND_RANGES: Final = 128
 """Number of ranges in the first round, which is the only complete round of a one-shot command."""
@@ -77,7 +77,7 @@ class ReplicaLag(NamedTuple):
     """Number of missing documents, or 0 if only the checkpoints are behind."""
 
 
-class _CatchUpTarget(NamedTuple):
+class _ReplicationPosition(NamedTuple):
     since: int
     documents: int
     sequences: dict[str, int]
@@ -119,7 +119,7 @@ class ReplicaTracker:
         """The highest document count of each shard with a goal, when the shard was last read."""
         self._queue: deque[Shard] = deque()
         self._pass_at = self._round_at = self._first_round_at = 0
-        self._goals: dict[Shard, dict[NodeId, _CatchUpTarget]] = {}
+        self._goals: dict[Shard, dict[NodeId, _ReplicationPosition]] = {}
         """The goals of each shard. The shard that was read longest ago comes first."""
         self._lags: dict[Shard, list[ReplicaLag]] = {}
         self._in_sync: dict[Shard, int] = {}
@@ -150,13 +150,13 @@ class ReplicaTracker:
             for goal in goals.values()
         )
 
-    def start_verification(self, node: NodeId, maps: ShardMaps, now: TimeUs) -> None:
+    def start_catch_up_check(self, node: NodeId, maps: ShardMaps, now: TimeUs) -> None:
         """Start verifying that each copy on `node` has the writes that were made before `now`."""
         pending = {shard: 0 for shard, owners in _shards_with_owners(maps) if node in owners}
         self.verifications[node] = CatchUpVerification(now, pending)
         self._urgent |= dict.fromkeys(pending)
 
-    def plan_round(self, maps: ShardMaps, now: TimeUs) -> ShardReadPlan | None:
+    def plan_shard_reads(self, maps: ShardMaps, now: TimeUs) -> ShardReadPlan | None:
         """Return the shards to read in the next polling round, each mapped to its owners. Return
         None if no round is due.
         """
@@ -175,7 +175,7 @@ class ReplicaTracker:
         while self._queue and (len(shards) < limit or self._queue[0] in shards):
             shards[self._queue.popleft()] = None
             self.passes += not self._queue
-        return {shard: _shard_owners(shard, maps) for shard in shards}
+        return {shard: _range_parts_by_owner(shard, maps) for shard in shards}
 
     def _start_range_scan(self, maps: ShardMaps, now: TimeUs) -> None:
         self._queue = deque(shard for shard, _ in _shards_with_owners(maps))
@@ -183,7 +183,7 @@ class ReplicaTracker:
         current = set(self._queue)
         self._in_sync = {s: value for s, value in self._in_sync.items() if s in current}
 
-    def needs_checkpoints(self, shard: Shard, copies: ReplicaStates) -> bool:
+    def should_read_checkpoints(self, shard: Shard, copies: ReplicaStates) -> bool:
         """Return whether a shard's checkpoints should be read, because they might reveal lag that
         the document counts don't show.
         """
@@ -193,7 +193,7 @@ class ReplicaTracker:
             is_wanted and has_changes and self._in_sync.get(shard) != _hash_update_sequences(copies)
         )
 
-    def record_round(
+    def record_shard_reads(
         self, plan: ShardReadPlan, readings: Mapping[Shard, ReplicaStates], now: TimeUs
     ) -> None:
         """Record the results of one polling round.
@@ -229,8 +229,8 @@ class ReplicaTracker:
         is_busy = most > self._counts.pop(shard, most)
         is_complete = copies.keys() >= {*owners}
         latest = {copy.uuid: copy.last_change for copy in copies.values()}
-        current = _CatchUpTarget(now, most, latest, self._round_at if is_complete else 0)
-        goals: dict[NodeId, _CatchUpTarget] = {}
+        current = _ReplicationPosition(now, most, latest, self._round_at if is_complete else 0)
+        goals: dict[NodeId, _ReplicationPosition] = {}
         lags: list[ReplicaLag] = []
         for node, copy in copies.items():
             goal, missing = previous.get(node, current), most - copy.documents
@@ -264,22 +264,26 @@ class ReplicaTracker:
         elif any(latest.values()):
             self._in_sync[shard] = _hash_update_sequences(copies)
 
-    def _mark_replica_verified(self, shard: Shard, node: NodeId, reached: _CatchUpTarget) -> None:
+    def _mark_replica_verified(
+        self, shard: Shard, node: NodeId, reached: _ReplicationPosition
+    ) -> None:
         verification = self.verifications.get(node)
         if verification is not None and reached.planned_at >= verification.since:
             verification.pending.pop(shard, None)
 
 
-def _has_caught_up(copy: ReplicaState, goal: _CatchUpTarget, current: _CatchUpTarget) -> bool:
-    """Return whether a replica has caught up to the document count and sequence numbers in `goal`.
+def _has_caught_up(
+    replica: ReplicaState, initial_target: _ReplicationPosition, latest_target: _ReplicationPosition
+) -> bool:
+    """Return whether a replica has caught up to the document count and sequence numbers in `initial_target`.
 
-    Each target is capped at its value in `current`, so the replica only needs the data that the
+    Each target is capped at its value in `latest_target`, so the replica only needs the data that the
     other replicas still have.
     """
-    return copy.documents >= min(goal.documents, current.documents) and all(
-        copy.received.get(uuid, 0) >= min(sequence, current.sequences.get(uuid, 0))
-        for uuid, sequence in goal.sequences.items()
-        if uuid != copy.uuid
+    return replica.documents >= min(initial_target.documents, latest_target.documents) and all(
+        replica.received.get(uuid, 0) >= min(sequence, latest_target.sequences.get(uuid, 0))
+        for uuid, sequence in initial_target.sequences.items()
+        if uuid != replica.uuid
     )
 
 
@@ -289,13 +293,13 @@ def _hash_update_sequences(copies: ReplicaStates) -> int:
 
 def _shards_with_owners(maps: ShardMaps) -> Iterator[tuple[Shard, Collection[NodeId]]]:
     for database, each in maps.by_database.items():
-        for name, owners in comparable_ranges(each.placement).items():
+        for name, owners in subranges_by_range(each.placement).items():
             yield Shard(database, each.suffix, name), owners
 
 
-def _shard_owners(shard: Shard, maps: ShardMaps) -> Mapping[NodeId, tuple[str, ...]]:
+def _range_parts_by_owner(shard: Shard, maps: ShardMaps) -> Mapping[NodeId, tuple[str, ...]]:
     """Return the owners of a shard, or no nodes if the shard no longer exists."""
     current = maps.by_database.get(shard.database)
     if current is None or current.suffix != shard.suffix:
         return {}
-    return comparable_ranges(current.placement).get(shard.range, {})
+    return subranges_by_range(current.placement).get(shard.range, {})

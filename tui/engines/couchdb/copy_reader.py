@@ -9,7 +9,7 @@ from typing import Final
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
-from tui.engines.couchdb.client import read_checkpoints, read_copy, read_last_change
+from tui.engines.couchdb.client import read_replica_state, with_checkpoints, with_last_change_seq
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import (
     ROUND_RANGES,
@@ -40,25 +40,27 @@ class ReplicaReader:
         self._http, self._tracker = http, tracker
         self._task: asyncio.Task[None] | None = None
 
-    async def run_round_if_due(self, state: ClusterState, wait_s: float) -> None:
-        """Start a round if one is due, and wait up to `wait_s` seconds for the current round."""
-        self._reap_finished_round()
+    async def read_shards_if_due(self, state: ClusterState, max_wait_s: float) -> None:
+        """Start a round if one is due, and wait up to `max_wait_s` seconds for the current round."""
+        self._reap_finished_read_task()
         if self._task is None:
-            plan = self._tracker.plan_round(state.maps, clock.now())
+            plan = self._tracker.plan_shard_reads(state.maps, clock.now())
             if plan is None:
                 return
             addresses = {name: reply.address for name, reply in state.replies.items()}
-            self._task = asyncio.create_task(self._run_round(plan, addresses))
-        await asyncio.wait([self._task], timeout=wait_s)
-        self._reap_finished_round()
+            self._task = asyncio.create_task(self._read_planned_shards(plan, addresses))
+        await asyncio.wait([self._task], timeout=max_wait_s)
+        self._reap_finished_read_task()
 
-    def _reap_finished_round(self) -> None:
+    def _reap_finished_read_task(self) -> None:
         """Release a finished round, and raise its exception if it has one."""
         if self._task is not None and self._task.done():
             task, self._task = self._task, None
             task.result()
 
-    async def _run_round(self, plan: ShardReadPlan, addresses: Mapping[NodeId, Address]) -> None:
+    async def _read_planned_shards(
+        self, plan: ShardReadPlan, addresses: Mapping[NodeId, Address]
+    ) -> None:
         readings: dict[Shard, dict[NodeId, ReplicaState]] = {shard: {} for shard in plan}
         failures: dict[NodeId, str] = {}
         slow: set[NodeId] = set()
@@ -87,16 +89,16 @@ class ReplicaReader:
 
         async def counts(node: NodeId, shard: Shard) -> ReplicaState:
             files = [shard._replace(range=name) for name in plan[shard][node]]
-            parts = [await read_copy(self._http, addresses[node], file) for file in files]
+            parts = [await read_replica_state(self._http, addresses[node], file) for file in files]
             first = max(parts, key=lambda part: (part.error, part.is_cut_off))
             return first._replace(documents=sum(part.documents for part in parts))
 
         def checkpoints(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
-            return read_checkpoints(self._http, addresses[node], shard, readings[shard][node])
+            return with_checkpoints(self._http, addresses[node], shard, readings[shard][node])
 
         async def errors(node: NodeId, shard: Shard) -> ReplicaState:
             file, copy = shard._replace(range=plan[shard][node][0]), readings[shard][node]
-            result = await read_last_change(self._http, addresses[node], file, copy)
+            result = await with_last_change_seq(self._http, addresses[node], file, copy)
             return result if result.error else copy
 
         await read_all(plan, counts)
@@ -105,7 +107,7 @@ class ReplicaReader:
             for shard, copies in readings.items()
             if shard not in incomplete
             and all(parts == (shard.range,) for parts in plan[shard].values())
-            and self._tracker.needs_checkpoints(shard, copies)
+            and self._tracker.should_read_checkpoints(shard, copies)
         }
         await read_all(changed, checkpoints)
         # The counts come from a file's header, so damage behind it needs a request of its own.
@@ -114,7 +116,7 @@ class ReplicaReader:
         probed = {shard: owners for shard, owners in plan.items() if shard in suspects}
         await read_all(probed, errors)
         complete = {shard: copies for shard, copies in readings.items() if shard not in incomplete}
-        self._tracker.record_round(plan, complete, clock.now())
+        self._tracker.record_shard_reads(plan, complete, clock.now())
         if plan:
             self.failures = failures
 

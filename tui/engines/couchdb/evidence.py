@@ -11,7 +11,7 @@ from cluster.values.observed import SkippedCheck
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases
-from tui.engines.couchdb.recovery import CatchUp
+from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import to_ring_layout
 from tui.engines.grouping import sort_nodes
@@ -21,8 +21,8 @@ _ACTIVE_JOBS: Final = ("new", "running")
 _JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
 
 
-def collect_evidence(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
+def collect_health_evidence(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress], faults: Mapping[Shard, ReplicaStates]
 ) -> Evidence:
     """Return the members, and the databases and operations that depend on them."""
     failing = {node for copies in faults.values() for node in copies}
@@ -47,7 +47,7 @@ def collect_evidence(
             requirements.append(Requirement("operation", subject, (name,)))
     for each in catch_ups:
         if each.remaining and not each.blockers:
-            nodes = sort_nodes({each.node, *state.maps.co_owners([each.node])})
+            nodes = sort_nodes({each.node, *state.maps.nodes_sharing_ranges_with([each.node])})
             subject = f"the catch-up of the copies on {each.node}"
             requirements.append(Requirement("operation", subject, nodes, len(nodes)))
     return Evidence(sort_nodes(state.members), tuple(requirements))

@@ -13,16 +13,16 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.engines.checks import SETTLE_US
-from tui.engines.couchdb.availability import Severity, check_availability, find_shortage
+from tui.engines.couchdb.availability import Severity, check_availability, find_replica_shortage
 from tui.engines.couchdb.client import LoginTimeoutError
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import (
-    databases_to_list,
     describe_databases,
+    first_few_databases,
     name_or_count,
 )
-from tui.engines.couchdb.recovery import CatchUp
+from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import OUT_OF_SERVICE
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.engines.grouping import sort_nodes
@@ -41,7 +41,7 @@ RISKS: Final = frozenset((
 def check_cluster(
     state: ClusterState,
     differing_databases: Sequence[str],
-    catch_ups: Sequence[CatchUp],
+    catch_ups: Sequence[CatchUpProgress],
     faults: Mapping[Shard, ReplicaStates],
 ) -> Iterator[CandidateFinding]:
     """Yield the problems of a cluster, most severe first.
@@ -74,24 +74,24 @@ def check_cluster(
     yield from _check_shardless_members_down(state)
     if not explained.issuperset(state.removed_owners):
         yield from _check_removed_owners(state)
-    yield from _check_catch_ups(state, catch_ups, faults)
+    yield from _check_lagging_replicas(state, catch_ups, faults)
     if state.removed_owners:  # A new member that waits for its shards is part of the replacement.
         explained.update(state.idle_members)
     if not explained.issuperset(state.in_maintenance):
         yield _maintenance_finding(state, catch_ups)
-    yield from _check_load_balancing(state)
+    yield from _check_up_endpoints(state)
     yield from _check_member_lists(state)
     yield from _check_placement(state)
-    yield from _check_failed_splits(state)
+    yield from _check_failed_shard_splits(state)
     yield from _check_shardless_members(state)
-    yield from _check_setup(state)
+    yield from _check_incomplete_setup(state)
 
 
 # --- shard maps ------------------------------------------------------------------------------------
 
 
 def _check_map_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := databases_to_list(state.shard_map_conflicts):
+    if rings := first_few_databases(state.shard_map_conflicts):
         name, short_cause = rings[0], "its shard map has a conflict"
         finding = Finding(
             "data-lost", f"Documents can be missing from {describe_databases(state.shard_map_conflicts)}",
@@ -107,7 +107,7 @@ def _check_databases_created_twice(state: ClusterState) -> Iterator[CandidateFin
         finding = Finding(
             "data-diverges", f"Some writes to {describe_databases(names)} will be hidden",
             f"it was created a second time on {joined(nodes)}", nodes,
-            short_cause="it was created twice", subcode="created-twice", rings=databases_to_list(names),
+            short_cause="it was created twice", subcode="created-twice", rings=first_few_databases(names),
         )  # fmt: skip
         yield CandidateFinding(finding, SYNC_US, hash(names[0]))
 
@@ -125,13 +125,13 @@ def _check_map_differences(
         f"{with_verb(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
         next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync and disk errors",
         short_step="check the logs for mem3_sync errors", subcode="maps-differ",
-        rings=databases_to_list(names),
+        rings=first_few_databases(names),
     )  # fmt: skip
     yield CandidateFinding(finding, SYNC_US, hash(name))
 
 
 def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := databases_to_list(state.maps.invalid_databases):
+    if rings := first_few_databases(state.maps.invalid_databases):
         impact = f"Requests for {describe_databases(state.maps.invalid_databases)} can reach the wrong nodes"
         finding = Finding(
             "owners-disagree", impact, "by_node and by_range in its shard map don't match",
@@ -142,7 +142,7 @@ def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_removed_owners(state: ClusterState) -> Iterator[CandidateFinding]:
     removed = tuple(state.removed_owners)
-    if shortage := find_shortage(state.maps, frozenset(removed), Severity.COPY_MISSING):
+    if shortage := find_replica_shortage(state.maps, frozenset(removed), Severity.COPY_MISSING):
         reason = with_verb(removed, "was removed", "were removed")
         finding = Finding(
             "copies-missing", f"A former member owns a copy of {shortage.affected_data_text}",
@@ -168,10 +168,10 @@ def _check_shardless_members(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def _check_failed_splits(state: ClusterState) -> Iterator[CandidateFinding]:
+def _check_failed_shard_splits(state: ClusterState) -> Iterator[CandidateFinding]:
     for name, reply in state.replies.items():
         if failed := [job for job in reply.splits if job.job_state == "failed"]:
-            job, rings = failed[0], databases_to_list(each.database for each in failed)
+            job, rings = failed[0], first_few_databases(each.database for each in failed)
             finding = Finding(
                 "move-stuck", f"A shard split of database {job.database} failed on {name}",
                 f"the node reports {str(job.state_info.get('reason', 'no reason'))[:120]}", (name,),
@@ -194,7 +194,7 @@ def _check_placement(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def _check_setup(state: ClusterState) -> Iterator[CandidateFinding]:
+def _check_incomplete_setup(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report the omitted steps of a cluster's setup, which affect only some applications."""
     logins = [reply.logins for reply in state.replies.values() if reply.logins]
     needed = {each.users_database for each in logins} | {"_replicator"}
@@ -235,13 +235,13 @@ def _check_shard_files(faults: Mapping[Shard, ReplicaStates]) -> Iterator[Candid
             short=f"A write failed on {name_or_count(nodes)}", short_cause="the disk might be full",
             subcode="write-failed",
         )  # fmt: skip
-        finding = replace(finding, nodes=nodes, rings=databases_to_list(databases))
+        finding = replace(finding, nodes=nodes, rings=first_few_databases(databases))
         # A write that is in progress can also end at a block, but not in two readings.
         yield CandidateFinding(finding, SYNC_US)
 
 
-def _check_catch_ups(
-    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, ReplicaStates]
+def _check_lagging_replicas(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress], faults: Mapping[Shard, ReplicaStates]
 ) -> Iterator[CandidateFinding]:
     """Report the copies that serve requests although they might lack writes.
 
@@ -260,7 +260,7 @@ def _check_catch_ups(
         sort_nodes(each.node for each in stale),
         sum(each.documents for each in stale),
     )
-    rings = databases_to_list(name for each in stale for name in each.databases)
+    rings = first_few_databases(name for each in stale for name in each.databases)
     is_stuck = any(each.is_stalled or each.blockers for each in stale)
     is_stuck |= any(node in nodes for copies in faults.values() for node in copies)
     predicate = ("is behind", "are behind") if is_stuck else ("is catching up", "are catching up")
@@ -273,7 +273,7 @@ def _check_catch_ups(
     yield CandidateFinding(finding)
 
 
-def _describe_maintenance(catch_ups: Sequence[CatchUp]) -> str:
+def _describe_maintenance(catch_ups: Sequence[CatchUpProgress]) -> str:
     """Describe the copies that are in maintenance mode, or return an empty string if there are none."""
     own = [each for each in catch_ups if each.in_maintenance and each.total]
     if documents := sum(each.documents for each in own):
@@ -283,9 +283,11 @@ def _describe_maintenance(catch_ups: Sequence[CatchUp]) -> str:
     return "the copies are not verified yet"
 
 
-def _maintenance_finding(state: ClusterState, catch_ups: Sequence[CatchUp]) -> CandidateFinding:
+def _maintenance_finding(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress]
+) -> CandidateFinding:
     nodes, progress = state.in_maintenance, _describe_maintenance(catch_ups)
-    shortage = find_shortage(state.maps, frozenset(nodes), Severity.COPY_MISSING)
+    shortage = find_replica_shortage(state.maps, frozenset(nodes), Severity.COPY_MISSING)
     finding = Finding(
         "member-away", f"The copies on {joined(nodes)} serve no requests",
         "maintenance mode is on" + f", and {progress}" * bool(progress), nodes,
@@ -361,7 +363,7 @@ def _check_shardless_members_down(state: ClusterState) -> Iterator[CandidateFind
         yield CandidateFinding(finding, SETTLE_US, report_at_once=True)
 
 
-def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
+def _check_up_endpoints(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report the nodes whose copies are in service, but whose `/_up` endpoint doesn't return "ok"."""
     for status in sorted({reply.status for reply in state.replies.values()} & {*OUT_OF_SERVICE}):
         nodes = tuple(name for name, reply in state.replies.items() if reply.status == status)
@@ -384,7 +386,7 @@ def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:
                 "data-diverges", f"Adding {name} would hide documents of {describe_databases(databases)}",
                 "the node is not a member, and has its own database with that name", (name,),
                 short=f"Adding {name} would hide documents", short_cause="it has its own databases",
-                subcode="same-name", rings=databases_to_list(databases),
+                subcode="same-name", rings=first_few_databases(databases),
             )  # fmt: skip
             yield CandidateFinding(finding)
     if nodes := tuple(name for name in state.outsiders if name not in state.removed_owners):

@@ -18,7 +18,7 @@ def name_or_count(names: Sequence[NodeId]) -> str:
     return names[0] if len(names) == 1 else f"{len(names)} nodes"
 
 
-def databases_to_list(names: Iterable[str]) -> tuple[str, ...]:
+def first_few_databases(names: Iterable[str]) -> tuple[str, ...]:
     """Return the first few databases in display order, for `Finding.rings`."""
     return tuple(sorted({*names}, key=database_sort_key)[:RINGS_MAX])
 

@@ -18,7 +18,7 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
-from tui.engines.couchdb.phrases import databases_to_list
+from tui.engines.couchdb.phrases import first_few_databases
 from tui.engines.couchdb.shard_maps import ShardMaps, find_added_owners
 from tui.engines.grouping import sort_nodes
 from tui.view.format import counted, joined
@@ -32,7 +32,7 @@ STALL_US: Final = 30_000_000
 """Time without progress after which a catch-up with lagging copies counts as stalled."""
 
 
-class CatchUp(NamedTuple):
+class CatchUpProgress(NamedTuple):
     """The progress of one responding node whose copies might lack writes."""
 
     node: NodeId
@@ -77,7 +77,7 @@ class RecoveryMonitor:
         self._progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
         """The remaining copies and documents of each node, and the time of their last change."""
 
-    def start_verifications(self, state: ClusterState, now: TimeUs) -> None:
+    def start_catch_up_checks(self, state: ClusterState, now: TimeUs) -> None:
         """Start verifying the copies of the nodes that need it, and stop where it isn't possible."""
         verifications = self._copies.verifications
         self._unverified |= self._nodes_needing_catch_up(state)
@@ -85,12 +85,12 @@ class RecoveryMonitor:
         self._unverified |= lagging.union(state.in_maintenance).difference(verifications)
         self._unverified &= state.members
         for name in (*self._unverified, *verifications):
-            if name not in state.replies or _find_verification_blockers(state, name):
+            if name not in state.replies or _nodes_blocking_catch_up_check(state, name):
                 verifications.pop(name, None)
                 self._unverified |= {name} & state.members
             elif name in self._unverified and state.maps.complete:
                 self._unverified.remove(name)
-                self._copies.start_verification(name, state.maps, now)
+                self._copies.start_catch_up_check(name, state.maps, now)
 
     def _nodes_needing_catch_up(self, state: ClusterState) -> set[NodeId]:
         """Return the members that are absent, have restarted, or were assigned new copies."""
@@ -106,13 +106,13 @@ class RecoveryMonitor:
             self._maps = state.maps
         return names
 
-    def measure_catch_ups(self, state: ClusterState, now: TimeUs) -> list[CatchUp]:
+    def measure_catch_ups(self, state: ClusterState, now: TimeUs) -> list[CatchUpProgress]:
         """Return the progress of each responding node that is catching up.
 
         A finished catch-up is returned once, or for as long as the node is in maintenance mode.
         """
         verifications, lags = self._copies.verifications, self._copies.lags
-        catch_ups: list[CatchUp] = []
+        catch_ups: list[CatchUpProgress] = []
         progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
         for name in sort_nodes(state.replies.keys() & {*self._unverified, *verifications}):
             total = state.maps.copy_counts.get(name, 0)
@@ -127,11 +127,11 @@ class RecoveryMonitor:
             amounts = len(pending) if name in verifications else total, sum(pending.values())
             before, since = self._progress.get(name, (amounts, now))
             progress[name] = amounts, since if before == amounts else now
-            catch_up = CatchUp(
-                name, total, *amounts, databases_to_list(s.database for s in behind or pending),
-                _find_verification_blockers(state, name), name in state.in_maintenance, bool(behind),
+            catch_up = CatchUpProgress(
+                name, total, *amounts, first_few_databases(s.database for s in behind or pending),
+                _nodes_blocking_catch_up_check(state, name), name in state.in_maintenance, bool(behind),
                 is_stalled=bool(behind) and now - progress[name][1] >= STALL_US,
-                unevenly_split=databases_to_list(state.maps.unevenly_split_dbs.get(name, ())),
+                unevenly_split=first_few_databases(state.maps.unevenly_split_dbs.get(name, ())),
             )  # fmt: skip
             if catch_up.is_done and not catch_up.in_maintenance:
                 verifications.pop(name, None)
@@ -139,7 +139,9 @@ class RecoveryMonitor:
         self._progress = {c.node: progress[c.node] for c in catch_ups if not c.blockers}
         return catch_ups
 
-    def stages(self, state: ClusterState, catch_ups: Sequence[CatchUp]) -> Iterator[RecoveryStage]:
+    def recovery_stages(
+        self, state: ClusterState, catch_ups: Sequence[CatchUpProgress]
+    ) -> Iterator[RecoveryStage]:
         """Yield the current stages. They describe the state, and leave the advice to the findings."""
         counts, by_node = state.maps.copy_counts, {each.node: each for each in catch_ups}
         for name in state.removed_owners:
@@ -158,7 +160,7 @@ class RecoveryMonitor:
                 yield _replication_stage(name, "waiting", detail, 0, counts[name])
 
 
-def _find_verification_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
+def _nodes_blocking_catch_up_check(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
     """Return the nodes whose absence makes it impossible to verify the copies on `name`.
 
     Any node that shares a range with `name` can hold writes that no other node has. A removed owner
@@ -167,7 +169,9 @@ def _find_verification_blockers(state: ClusterState, name: NodeId) -> tuple[Node
     if name not in state.maps.copy_counts:
         return ()
     usable = state.replies.keys() & state.replies[name].membership.all_nodes
-    return sort_nodes((state.maps.co_owners([name]) - usable).union(state.removed_owners))
+    return sort_nodes(
+        (state.maps.nodes_sharing_ranges_with([name]) - usable).union(state.removed_owners)
+    )
 
 
 def _stage_for_absent_node(state: ClusterState, name: NodeId) -> RecoveryStage | None:
@@ -187,7 +191,7 @@ def _stage_for_absent_node(state: ClusterState, name: NodeId) -> RecoveryStage |
     return None
 
 
-def _catch_up_stage(catch_up: CatchUp) -> RecoveryStage:
+def _catch_up_stage(catch_up: CatchUpProgress) -> RecoveryStage:
     name, total = catch_up.node, catch_up.total
     if catch_up.blockers:
         detail = f"The copies on {name} can't be verified without {joined(catch_up.blockers)}."

@@ -18,7 +18,7 @@ OUT_OF_SERVICE: Final = ("nolb", "seeding")
 BLOCK_BYTES: Final = 4_096
 
 
-class Welcome(Struct, frozen=True):
+class WelcomeResponse(Struct, frozen=True):
     """The response to `GET /`."""
 
     couchdb: str
@@ -43,7 +43,7 @@ class MemberRow(Struct, frozen=True):
 class MemberDocuments(Struct, frozen=True):
     rows: list[MemberRow]
 
-    def find_unusable_rule(self, placement: str) -> str:
+    def first_invalid_zone_rule(self, placement: str) -> str:
         """Return the first ZONE:COPIES rule of `cluster/placement` that is malformed or has no
         member in its zone, or an empty string. Decommissioned members get no new shards.
         """
@@ -107,7 +107,7 @@ class FileInfo(Struct, frozen=True):
         return self.sizes.file > 0 and self.sizes.file % BLOCK_BYTES == 0
 
 
-class SplitJob(Struct, frozen=True):
+class ShardSplitJob(Struct, frozen=True):
     """A job that splits one copy of a shard. Each node stores its own jobs in `_dbs`."""
 
     id: str
@@ -122,7 +122,7 @@ class SplitJob(Struct, frozen=True):
 
 
 class SplitJobRow(Struct, frozen=True):
-    doc: SplitJob
+    doc: ShardSplitJob
 
 
 class SplitJobs(Struct, frozen=True):
@@ -139,15 +139,15 @@ class LoginSettings(Struct, frozen=True):
     """A hash of the secret that signs sessions."""
 
 
-class Change(Struct, frozen=True):
+class ChangeFeedEntry(Struct, frozen=True):
     seq: int
     id: str
     deleted: bool = False
     doc: Raw = Raw(b"null")
 
 
-class Changes(Struct, frozen=True):
-    results: list[Change]
+class ChangeFeed(Struct, frozen=True):
+    results: list[ChangeFeedEntry]
 
 
 class CheckpointEntry(Struct, frozen=True):
@@ -200,7 +200,7 @@ class NodeReply(Struct, frozen=True):
     """Start time of the node in microseconds since the Unix epoch, or 0 if it is unknown."""
     traffic: dict[NodeId, PeerTraffic] = {}
     """The traffic to each peer, without the part that polling can have caused."""
-    splits: tuple[SplitJob, ...] = ()
+    splits: tuple[ShardSplitJob, ...] = ()
     logins: LoginSettings | None = None
     skipped: tuple[SkippedCheck, ...] = ()
     """The optional requests that failed."""

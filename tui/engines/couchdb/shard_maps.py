@@ -50,16 +50,16 @@ class ShardMap(Struct, frozen=True, gc=False):
     """Whether the map is well formed, and its `by_node` and `by_range` sections match."""
 
 
-class _Properties(Struct):
+class _DatabaseProperties(Struct):
     hash: object = None
 
 
-class _Document(Struct):
+class _ShardMapDocument(Struct):
     revision: str = field(name="_rev")
     shard_suffix: list[int] = []
     by_range: dict[str, list[NodeId]] = {}
     by_node: dict[NodeId, list[str]] = {}
-    props: _Properties | None = None
+    props: _DatabaseProperties | None = None
     conflicts: tuple[str, ...] = field(name="_conflicts", default=())
 
 
@@ -70,7 +70,7 @@ def parse_shard_map(document: Raw | bytes) -> ShardMap:
     returned map is marked as invalid instead.
     """
     try:
-        parsed = decode(document, type=_Document)
+        parsed = decode(document, type=_ShardMapDocument)
         suffix = bytes(parsed.shard_suffix).decode()
     except ValueError:
         return ShardMap("", "", Placement(()), valid=False)
@@ -126,7 +126,7 @@ def to_ring_layout(placement: Placement, members: frozenset[NodeId] = frozenset(
 
 
 @lru_cache(maxsize=1_024)
-def comparable_ranges(placement: Placement) -> dict[str, RangePartsByOwner]:
+def subranges_by_range(placement: Placement) -> dict[str, RangePartsByOwner]:
     """Return the ranges for which copies can be compared, and the parts of each on each owner.
 
     Each copy is split separately, so one node's range can equal several ranges of another node.
@@ -200,7 +200,7 @@ class ShardMaps:
         """
         databases: dict[NodeId, list[str]] = {}
         for placement, names in self.databases_by_placement.items():
-            wholes = comparable_ranges(placement)
+            wholes = subranges_by_range(placement)
             parts = {name for name, _ in placement.ranges}.difference(wholes)
             for node in {
                 node
@@ -213,10 +213,10 @@ class ShardMaps:
 
     @cached_property
     def _owner_sets(self) -> frozenset[tuple[NodeId, ...]]:
-        ranges = (comparable_ranges(placement) for placement in self.databases_by_placement)
+        ranges = (subranges_by_range(placement) for placement in self.databases_by_placement)
         return frozenset(tuple(owners) for each in ranges for owners in each.values())
 
-    def co_owners(self, names: Collection[NodeId]) -> set[NodeId]:
+    def nodes_sharing_ranges_with(self, names: Collection[NodeId]) -> set[NodeId]:
         """Return the other nodes that share a range with one of the given nodes."""
         shared = (owners for owners in self._owner_sets if any(name in owners for name in names))
         return {owner for owners in shared for owner in owners}.difference(names)

@@ -61,7 +61,7 @@ def parse_boot_progress(response: object) -> BootProgress | None:
             return None
 
 
-class BootGate:
+class NodeBootTracker:
     """Decides when the inspector may connect to one node."""
 
     def __init__(self, node: str, clock: Callable[[], float]) -> None:
@@ -117,7 +117,7 @@ class BootGate:
         )
 
 
-def find_booting_nodes(
+def check_booting_nodes(
     booting: Mapping[NodeId, BootProgress | None], *, others_respond: bool
 ) -> Iterator[Finding]:
     """Yield an alarm for each boot that takes too long, and a finding that names all booting nodes.

@@ -22,7 +22,7 @@ _ERLANG_KEYWORDS: Final = frozenset(
 _PLAIN_ATOM: Final = re.compile(r"[a-z][A-Za-z0-9_]*")
 
 
-class Shell(Enum):
+class ShellSyntax(Enum):
     """The language of a node's remote shell."""
 
     ERLANG = "erl"
@@ -32,7 +32,7 @@ class Shell(Enum):
         """Format an atom, such as a node name, with quotes where the language requires them."""
         is_plain = _PLAIN_ATOM.fullmatch(name) is not None
         escaped = name.replace("\\", "\\\\")
-        if self is Shell.ELIXIR:
+        if self is ShellSyntax.ELIXIR:
             escaped = escaped.replace('"', '\\"').replace("#{", "\\#{")
             return f":{name}" if is_plain else f':"{escaped}"'
         escaped = escaped.replace("'", "\\'")
@@ -44,7 +44,7 @@ class Shell(Enum):
 
     def format_call(self, module: str, function: str, *arguments: str) -> str:
         """Format a call of an Erlang function. The arguments must already be formatted."""
-        separator = "." if self is Shell.ELIXIR else ":"
+        separator = "." if self is ShellSyntax.ELIXIR else ":"
         return f"{self.format_atom(module)}{separator}{function}({', '.join(arguments)})"
 
     def format_connect_call(self, node: str) -> str:
@@ -54,21 +54,21 @@ class Shell(Enum):
         """Format an expression that starts the applications and their dependencies."""
         if len(names) == 1:
             return self.format_call("application", "ensure_all_started", self.format_atom(names[0]))
-        if self is Shell.ELIXIR:
+        if self is ShellSyntax.ELIXIR:
             return f"Enum.map({self.format_atom_list(names)}, &Application.ensure_all_started/1)"
         return f"[application:ensure_all_started(A) || A <- {self.format_atom_list(names)}]"
 
     def format_stack_trace_call(self, process: str) -> str:
         """Format a call that returns the stack of a local process, which is given as `<0.N.N>`."""
-        text = f'~c"{process}"' if self is Shell.ELIXIR else f'"{process}"'
+        text = f'~c"{process}"' if self is ShellSyntax.ELIXIR else f'"{process}"'
         pid = self.format_call("erlang", "list_to_pid", text)
         return self.format_call(
             "erlang", "process_info", pid, self.format_atom("current_stacktrace")
         )
 
 
-def shell_language_of(node: BeamNodeState | None) -> Shell:
+def shell_language_of(node: BeamNodeState | None) -> ShellSyntax:
     """Return the language of a node's remote shell. If `node` is None because the node is
     unreachable, assume Erlang.
     """
-    return Shell.ELIXIR if node and "elixir" in node.applications.runs else Shell.ERLANG
+    return ShellSyntax.ELIXIR if node and "elixir" in node.applications.runs else ShellSyntax.ERLANG

@@ -21,7 +21,7 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import Shell
+from tui.engines.erlang.commands import ShellSyntax
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.replies import as_atoms, as_list, strip_elixir_prefix
@@ -40,7 +40,7 @@ RINGS_PER_REQUEST: Final = 128
 """Number of rings read in one batch. A connection limits the number of pending calls."""
 
 
-class JoinedRingError(ErlangError):
+class AddedToHashRingError(ErlangError):
     """Raised when a node has added this client to a libring hash ring. Staying connected would harm
     the application that uses the ring.
     """
@@ -48,7 +48,7 @@ class JoinedRingError(ErlangError):
     default_kind = "would-harm"
 
 
-class RingGuard:
+class HashRingJoinGuard:
     """Detects and removes this client's name in the libring hash rings of one node."""
 
     def __init__(
@@ -111,25 +111,31 @@ class RingGuard:
             )
         return dict(zip(tables, replies, strict=True))
 
-    def _joined_ring_error(self, tables: list[Atom], still_in: list[Atom]) -> JoinedRingError:
-        names = sorted(strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in tables)
+    def _joined_ring_error(
+        self, ring_tables: list[Atom], rings_not_left: list[Atom]
+    ) -> AddedToHashRingError:
+        names = sorted(
+            strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in ring_tables
+        )
         rings = f"{'ring' if len(names) == 1 else 'rings'} {joined([*map(NodeId, names)])}"
         cause = (
             f"masterless disconnected because the libring {rings} on {self._node} assigned "
             "keys to its hidden node"
         )
         outcome = "It has removed its name"
-        if still_in:
-            calls = "; ".join(format_remove_node_call(table, self.inspector) for table in still_in)
+        if rings_not_left:
+            calls = "; ".join(
+                format_remove_node_call(table, self.inspector) for table in rings_not_left
+            )
             outcome = f"It could not remove its name, so run {calls} there if the name remains"
         step = (
             "If the ring has a node_whitelist, make it reject names that start with remsh. "
             "Otherwise, add ~r/^remsh/ to its node_blacklist. Then run the command again"
         )
-        return JoinedRingError(f"{cause}. {outcome}. {step}", short=cause)
+        return AddedToHashRingError(f"{cause}. {outcome}. {step}", short=cause)
 
 
 def format_remove_node_call(table: str, member: str) -> str:
     """Format the IEx call that removes a member from the ring in an ETS table."""
-    ring = Shell.ELIXIR.format_atom(table.removeprefix(RING_PREFIX))
-    return f"HashRing.Managed.remove_node({ring}, {Shell.ELIXIR.format_atom(member)})"
+    ring = ShellSyntax.ELIXIR.format_atom(table.removeprefix(RING_PREFIX))
+    return f"HashRing.Managed.remove_node({ring}, {ShellSyntax.ELIXIR.format_atom(member)})"

@@ -27,7 +27,7 @@ _TRAITS: Final = SystemTraits(
 )
 
 
-def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cut_links: bool) -> Poll:
+def with_undo_fault_advice(poll: Poll, paused: set[NodeId], *, has_cut_links: bool) -> Poll:
     """Advise ending an injected fault, instead of searching for a cause or treating a symptom."""
 
     def advise(finding: Finding) -> Finding:
@@ -40,7 +40,7 @@ def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cut_links: bool) -
     return replace(poll, findings=tuple(map(advise, poll.findings)))
 
 
-class LaunchedAdapter(ErlangAdapter):
+class LocalClusterAdapter(ErlangAdapter):
     """Polls the nodes of a `BeamLab` that has started, and follows the nodes that join or leave."""
 
     info = replace(ErlangAdapter.info, traits=_TRAITS)
@@ -69,7 +69,7 @@ class LaunchedAdapter(ErlangAdapter):
             poll, rows={n: self._with_port_and_shell(n, row) for n, row in poll.rows.items()}
         )
         paused = {node.name for node in known if node.process is not None and node.process.paused}
-        return with_fault_advice(poll, paused, has_cut_links=self._lab.network.has_cuts)
+        return with_undo_fault_advice(poll, paused, has_cut_links=self._lab.network.has_cut_links)
 
     def _with_port_and_shell(self, name: NodeId, row: PolledNode) -> PolledNode:
         if name not in self._lab.ports:

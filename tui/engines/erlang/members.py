@@ -82,7 +82,7 @@ class ClusterMembers:
             for name in (
                 *member.listing.disconnected,
                 *(peer for pair in member.responses.lost for peer in pair),
-                *_database_members([member]),
+                *_mnesia_and_rabbitmq_members([member]),
             )
         }
 
@@ -100,7 +100,7 @@ class ClusterMembers:
         listings = [m.listing for m in nodes if m.listing is not None]
         known = Counter(name for listing in listings for name in listing.disconnected)
         lost = {name for member in nodes for pair in member.responses.lost for name in pair}
-        schema = _database_members(nodes)
+        schema = _mnesia_and_rabbitmq_members(nodes)
         members = self.expected_nodes(nodes)
         linked = {name for listing in listings for name in (*listing.nodes, *listing.hidden)}
         return frozenset(
@@ -136,7 +136,9 @@ class ClusterMembers:
         seen running a workload.
         """
         ran = {name for name, member in self.nodes.items() if has_workload(member.responses)}
-        return frozenset({*self.named, *_database_members(responding), *(ran - self._dismissed)})
+        return frozenset(
+            {*self.named, *_mnesia_and_rabbitmq_members(responding), *(ran - self._dismissed)}
+        )
 
     def classify_unreachable(
         self,
@@ -164,7 +166,7 @@ class ClusterMembers:
         )
 
 
-def _database_members(nodes: Iterable[ErlangNode]) -> set[NodeId]:
+def _mnesia_and_rabbitmq_members(nodes: Iterable[ErlangNode]) -> set[NodeId]:
     """Return the nodes that are in the Mnesia schema or the RabbitMQ cluster of any given node."""
     states = [node.responses for node in nodes]
     in_schema = {NodeId(name) for state in states for name in state.mnesia_schema}

@@ -26,7 +26,7 @@ def lost_links(responding: Iterable[ErlangNode]) -> Iterator[tuple[NodeId, NodeI
         yield from (p for p in permutations(pair, 2) if p[0] not in own or pair in own[p[0]])
 
 
-def peers_of_isolated_nodes(
+def expected_peers_by_isolated_node(
     listings: Mapping[NodeId, ConnectedNodes],
     views: Mapping[NodeId, Mapping[NodeId, PolledState]],
     seed_nodes: frozenset[NodeId],
@@ -56,7 +56,7 @@ def peers_of_isolated_nodes(
     return isolated
 
 
-def build_health_input(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNodeState:
+def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNodeState:
     """Collect the data that the health checks need about one node.
 
     `reported_nodes` contains the nodes whose state is reported separately, now or later.

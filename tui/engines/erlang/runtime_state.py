@@ -31,7 +31,7 @@ class GlobalLock(NamedTuple):
     """Seconds between the first and the latest read that found the lock, without a release."""
 
 
-class Distribution(NamedTuple):
+class DistributionSettings(NamedTuple):
     """The settings that decide which other nodes a node can connect to."""
 
     long_names: bool | None = None

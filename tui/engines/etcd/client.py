@@ -23,7 +23,7 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from cluster.values.snapshot import RingTable
-from tui.engines.errors import PollError, PollErrorKind, SystemWording
+from tui.engines.errors import ErrorMessageTerms, PollError, PollErrorKind
 from tui.engines.etcd.disk import DiskLatency
 from tui.engines.etcd.probes import PROBE_TIMEOUT_S, fetch_members, speaks_http2
 from tui.engines.etcd.replies import (
@@ -37,13 +37,13 @@ from tui.engines.etcd.replies import (
     SYNC_COUNT_FIGURE,
     SYNC_SECONDS_FIGURE,
     WAL_FSYNC,
+    AuthToken,
+    ErrorResponse,
     Header,
     Member,
     MemberList,
     MemberMetrics,
-    Refusal,
     Status,
-    Token,
     decode_json,
     parse_metrics,
     parse_peer_scheme_and_port,
@@ -51,7 +51,7 @@ from tui.engines.etcd.replies import (
 from tui.engines.http import HttpClient, HttpResponse
 from tui.engines.poller import Endpoint
 
-TERMS: Final = SystemWording("etcd member", "etcd")
+TERMS: Final = ErrorMessageTerms("etcd member", "etcd")
 NO_PATH: Final = "no such path"  # verbatim
 """The error with which a masterless node responds to etcd's paths."""
 STATUS: Final = "/v3/maintenance/status"
@@ -150,7 +150,7 @@ class EtcdSession:
             error = self._error_from_response(address, code, response)
             self._rejection = None if error.retry else error
             raise error
-        return decode_json(response, Token).token
+        return decode_json(response, AuthToken).token
 
     async def _send(
         self, address: Address, path: str, body: bytes | None, token: str
@@ -161,9 +161,9 @@ class EtcdSession:
     def _error_from_response(self, address: Address, code: int, response: bytes) -> EtcdError:
         """Convert an error response to an `EtcdError` with advice."""
         try:
-            refusal = decode_json(response, Refusal)
+            refusal = decode_json(response, ErrorResponse)
         except ValueError:
-            refusal = Refusal()
+            refusal = ErrorResponse()
         text = (refusal.error or refusal.message).removeprefix("etcdserver: ")
         if b"CommonName" in response:
             detail = (

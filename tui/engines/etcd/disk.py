@@ -19,7 +19,7 @@ MEASURE_US: Final = 2_000_000
 """Microseconds to watch a disk that has been slow at some time since the member started."""
 
 
-class _Totals(NamedTuple):
+class _HistogramTotals(NamedTuple):
     operations: float = 0.0
     slow: float = 0.0
     seconds: float = 0.0
@@ -32,7 +32,7 @@ class DiskLatency:
         self.slow_us = 0
         """The mean latency in microseconds if most recent operations were slow, and 0 otherwise."""
         self._histogram = metric_name
-        self._baseline = _Totals()
+        self._baseline = _HistogramTotals()
         self._first_read_at = 0
         self._measure_until = 0
 
@@ -44,10 +44,12 @@ class DiskLatency:
         seconds = metrics.get(f"{self._histogram}_sum", 0.0)
         is_slow_on_average = seconds / count > SLOW_DISK_BOUNDS_S[self._histogram]
         fast = metrics.get(f"{self._histogram}_bucket", 0.0 if is_slow_on_average else count)
-        totals = _Totals(count, count - fast, seconds)
+        totals = _HistogramTotals(count, count - fast, seconds)
         if count < self._baseline.operations:  # The member has restarted.
-            self._baseline, self.slow_us = _Totals(), 0
-        recent = _Totals(*(new - old for new, old in zip(totals, self._baseline, strict=True)))
+            self._baseline, self.slow_us = _HistogramTotals(), 0
+        recent = _HistogramTotals(
+            *(new - old for new, old in zip(totals, self._baseline, strict=True))
+        )
         if recent.operations >= SAMPLES_MIN or recent.slow > 1:
             is_slow = 2 * recent.slow > recent.operations
             self.slow_us = round(recent.seconds / recent.operations * 1e6) if is_slow else 0

@@ -116,11 +116,11 @@ def parse_peer_scheme_and_port(debug_vars: bytes) -> tuple[str, int] | None:
     return (match[1], int(match[2])) if match else None
 
 
-class Token(Struct):
+class AuthToken(Struct):
     token: str = ""
 
 
-class Refusal(Struct):
+class ErrorResponse(Struct):
     """The body of an error response."""
 
     error: str = ""

@@ -52,7 +52,7 @@ class WritePauseProbe:
         """The value of the pause counter before the last probe that wasn't blocked."""
         self._is_denied = False
 
-    async def probe_pause_fields(
+    async def probe_pause_info(
         self, info: InfoFields, master: NodeEntry, now_s: float
     ) -> dict[str, str]:
         """Probe the master if necessary, and return the fields to add to its `INFO`."""

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.client.connections import has_no_address_mapping, open_streams
+from cluster.client.connections import connects_without_remapping, open_streams
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.addresses import format_address
@@ -21,7 +21,7 @@ from tui.engines.errors import PollError
 from tui.engines.poller import Endpoint
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.failures import OUTAGES, RedisError
-from tui.engines.redis.health.advice import refusal_finding
+from tui.engines.redis.health.advice import rejected_queries_finding
 from tui.engines.redis.replies import NodeEntry, int_or_zero
 from tui.engines.redis.slots import Outage
 from tui.view.format import joined, with_verb
@@ -67,7 +67,7 @@ def outage_of(endpoint: RedisEndpoint) -> Outage | None:
     return OUTAGES.get(error.subcode, "lost" if endpoint.reply else None)
 
 
-class Diagnosis(NamedTuple):
+class ReachabilityReport(NamedTuple):
     """The conclusions about the nodes that have never accepted a connection or a login."""
 
     findings: tuple[Finding, ...] = ()
@@ -88,7 +88,7 @@ class ReachabilityChecker:
 
     def diagnose(
         self, failed: Mapping[NodeId, RedisEndpoint], servers: Sequence[RedisServer], now_s: float
-    ) -> Diagnosis:
+    ) -> ReachabilityReport:
         """Diagnose the nodes that can't be polled but are still in contact with their peers.
 
         A node that refuses connections is considered to have failed, unless its peers have heard
@@ -96,7 +96,7 @@ class ReachabilityChecker:
         """
         if not failed:
             self._first_failures.clear()
-            return Diagnosis()
+            return ReachabilityReport()
         alive = (line for s in servers for line in s.lines if line.state is MemberState.ALIVE)
         latest = {line.id: line for line in sorted(alive, key=lambda line: line.last_pong_us)}
         is_translated = any(_is_unannounced_address(s.address, s.own_entry) for s in servers)
@@ -131,7 +131,9 @@ class ReachabilityChecker:
                 pending |= now_s - failed_at < HEARD_S
         if unreachable := sorted(errors.keys() - wrong_address.keys()):
             findings.insert(0, unreachable_members_finding(unreachable))
-        return Diagnosis(tuple(findings), pending, frozenset(wrong_address.values()), errors)
+        return ReachabilityReport(
+            tuple(findings), pending, frozenset(wrong_address.values()), errors
+        )
 
 
 def _login_rejected_finding(name: NodeId, address: Address, error: RedisError) -> Finding:
@@ -155,7 +157,7 @@ async def find_nodes_with_closed_port(servers: Sequence[RedisServer]) -> frozens
         if s.id in lines and _is_unannounced_address(s.address, lines[s.id])
         and _refuses_other_clients(lines[s.id], servers)
     }  # fmt: skip
-    refused = await asyncio.gather(*map(_refuses, announced.values()))
+    refused = await asyncio.gather(*map(_refuses_connections, announced.values()))
     return frozenset(id_ for id_, is_refused in zip(announced, refused, strict=True) if is_refused)
 
 
@@ -183,7 +185,9 @@ def check_passwords(
     if rejecting and protected:
         nodes = tuple(sorted(rejecting))
         impact = f"{with_verb(nodes, 'rejects', 'reject')} clients with this password"
-        finding = refusal_finding("password-differs", "the other nodes accept it", next_step=step)
+        finding = rejected_queries_finding(
+            "password-differs", "the other nodes accept it", next_step=step
+        )
         return (replace(finding, impact=impact, nodes=nodes),)
     if not (unprotected and protected):
         return ()
@@ -197,7 +201,7 @@ def check_passwords(
         short = f"{'it has' if one else 'they have'} none"
         others = "but the other nodes require one"
         subcode = "password-not-set"
-    finding = refusal_finding(subcode, f"{short}, {others}", short, step)
+    finding = rejected_queries_finding(subcode, f"{short}, {others}", short, step)
     return (replace(finding, impact=impact, nodes=tuple(minority)),)
 
 
@@ -231,14 +235,14 @@ def _refuses_other_clients(node: NodeEntry, servers: Sequence[RedisServer]) -> b
         server.info.get("master_link_status") == "down"
         if server.own_entry.master == node.id
         else server.own_entry.ip == node.ip
-        and has_no_address_mapping()
+        and connects_without_remapping()
         and not _is_unannounced_address(server.address, server.own_entry)
         for server in servers
         if server.id != node.id
     )
 
 
-async def _refuses(address: Address) -> bool:
+async def _refuses_connections(address: Address) -> bool:
     """Return whether an address refuses connections."""
     host, _, port = address.rpartition(":")
     try:

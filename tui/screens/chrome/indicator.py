@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import Button, Frame
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene, format_clock
-from tui.status.state.observed import is_route_down
+from tui.status.state.observed import is_tunnel_down
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
 """Prefixes of the playback speeds below real time."""
@@ -38,7 +38,7 @@ def playback_indicator(scene: Scene) -> PlaybackIndicator:
         label, role = scene.simulated.label, "notice"
     elif scene.simulated_nodes:
         label, role = "SIMULATED", "notice"
-    elif scene.live and not is_route_down(scene.view):
+    elif scene.live and not is_tunnel_down(scene.view):
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"

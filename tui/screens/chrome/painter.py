@@ -21,7 +21,7 @@ from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playbac
 from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.prompt import paint_input
 from tui.screens.chrome.source_labels import (
-    SourceLabel,
+    DataSourceLabel,
     data_source_labels,
     fit_labels,
     labels_width,
@@ -94,7 +94,7 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     paint_labels(frame, x - labels_width(labels), 0, labels, BAR)
 
 
-def _label_fit_sort_key(labels: list[SourceLabel], width: int) -> tuple[int, bool]:
+def _label_fit_sort_key(labels: list[DataSourceLabel], width: int) -> tuple[int, bool]:
     """Return a score for the labels that fit in `width` columns. The source counts least."""
     fitting = fit_labels(labels, width)
     return sum(1 + (label in labels[1:]) for label in fitting), fitting == labels

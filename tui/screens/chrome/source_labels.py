@@ -17,7 +17,7 @@ _SOURCE_MIN: Final = 6
 """Columns below which the name of a source isn't truncated."""
 
 
-class SourceLabel(NamedTuple):
+class DataSourceLabel(NamedTuple):
     text: str
     role: str
     is_filter: bool = False
@@ -26,7 +26,7 @@ class SourceLabel(NamedTuple):
     """Alternatives to `text`, longest first."""
 
 
-def data_source_labels(scene: Scene, width: int) -> list[SourceLabel]:
+def data_source_labels(scene: Scene, width: int) -> list[DataSourceLabel]:
     """Return the labels that describe the data source and the active filter. A long address or
     filter is shortened to suit the screen's width.
     """
@@ -36,17 +36,17 @@ def data_source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     forms = _address_abbreviations(first)
     if len(first) > room:
         first = first_fitting([first.rpartition("://")[2], *forms], room) or fit(first, room)
-    labels = [SourceLabel(f"{first}{more}", "title", short_forms=forms)]
+    labels = [DataSourceLabel(f"{first}{more}", "title", short_forms=forms)]
     if (architecture := architecture_of(scene.view)) != "masterless":
-        labels.append(SourceLabel(architecture, "crown"))
+        labels.append(DataSourceLabel(architecture, "crown"))
     if (scene.quorums.r or scene.quorums.w) and (rule := quorum_rule(scene.view, scene.quorums)):
-        labels.append(SourceLabel(rule.label, "good" if rule.overlaps else "warn"))
+        labels.append(DataSourceLabel(rule.label, "good" if rule.quorums_overlap else "warn"))
     if scene.view.sample is not None:
         watched = f"{scene.view.sample.nodes:,} nodes, {len(scene.view.sample.watched)} sampled"
-        labels.append(SourceLabel(watched, "muted", is_sample=True))
+        labels.append(DataSourceLabel(watched, "muted", is_sample=True))
     if scene.filter:
         wanted = fit(scene.filter, max(8, width // 6))
-        labels.append(SourceLabel(f" /{wanted} ", "frozen", is_filter=True))
+        labels.append(DataSourceLabel(f" /{wanted} ", "frozen", is_filter=True))
     return labels
 
 
@@ -62,14 +62,14 @@ def _address_abbreviations(source: str) -> tuple[str, ...]:
     )
 
 
-def fit_labels(labels: Sequence[SourceLabel], width: int) -> list[SourceLabel]:
+def fit_labels(labels: Sequence[DataSourceLabel], width: int) -> list[DataSourceLabel]:
     """Return the labels that fit in `width` columns. Later labels take priority.
 
     The first label names the data source. If it doesn't fit, it is replaced with a short form, or
     omitted. An address is never truncated, because the rest could look like another address.
     """
     source, *others = labels
-    fitting: list[SourceLabel] = []
+    fitting: list[DataSourceLabel] = []
     for label in reversed(others):
         if labels_width([label, *fitting]) <= width:
             fitting.insert(0, label)
@@ -81,13 +81,13 @@ def fit_labels(labels: Sequence[SourceLabel], width: int) -> list[SourceLabel]:
     return [source._replace(text=text), *fitting] if text else fitting
 
 
-def labels_width(labels: Sequence[SourceLabel]) -> int:
+def labels_width(labels: Sequence[DataSourceLabel]) -> int:
     """Return the columns that the labels take, including a gap after each."""
     return sum(text_width(label.text) + GAP for label in labels)
 
 
 def paint_labels(
-    frame: Frame, x: int, y: int, labels: Sequence[SourceLabel], bg: str = ""
+    frame: Frame, x: int, y: int, labels: Sequence[DataSourceLabel], bg: str = ""
 ) -> NextColumn:
     """Draw the labels, and return the column after the last gap."""
     for text, role, is_filter, *_ in labels:

@@ -16,7 +16,7 @@ from tui.glyphs import SETS, event_symbol_and_colour
 from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
-from tui.screens.chrome.source_labels import SourceLabel, paint_labels
+from tui.screens.chrome.source_labels import DataSourceLabel, paint_labels
 from tui.view.format import format_running_time
 from tui.view.text_width import text_width
 
@@ -31,13 +31,13 @@ LAST_US: Final = 120_000_000
 _LABEL_MAX: Final = 32
 
 
-def mark_priority(kind: str) -> int:
+def timeline_mark_priority(kind: str) -> int:
     """Return the priority of a kind of timeline marker, or -1 for an unknown kind."""
     return _IMPORTANCE.index(kind) if kind in _IMPORTANCE else -1
 
 
 def paint_recent_timeline(
-    frame: Frame, scene: Scene, y: int, labels: Sequence[SourceLabel] = ()
+    frame: Frame, scene: Scene, y: int, labels: Sequence[DataSourceLabel] = ()
 ) -> None:
     """Draw a timeline with the events of the last two minutes. This timeline is used when the
     display can't be rewound.
@@ -48,7 +48,11 @@ def paint_recent_timeline(
 
 
 def paint_timeline_row(
-    frame: Frame, scene: Scene, status: TimelineStatus, y: int, labels: Sequence[SourceLabel] = ()
+    frame: Frame,
+    scene: Scene,
+    status: TimelineStatus,
+    y: int,
+    labels: Sequence[DataSourceLabel] = (),
 ) -> None:
     """Draw the source's labels, the timeline and the indicator on row `y`."""
     right = paint_indicator_and_get_left_x(frame, y, playback_indicator(scene)) - 2
@@ -88,7 +92,7 @@ def _paint_event_markers(
     span = len(columns)
 
     def priority(mark: RecordedMark) -> tuple[bool, int, int]:
-        return mark.label == status.label, mark_priority(mark.kind), mark.t
+        return mark.label == status.label, timeline_mark_priority(mark.kind), mark.t
 
     visible = (mark for mark in status.marks if status.begin <= mark.t <= status.end)
     by_column = {

@@ -127,7 +127,7 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
 # --- schedules and descriptions --------------------------------------------------------------------
 
 
-def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) -> NextColumn:
+def _paint_fault_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) -> NextColumn:
     """Draw the name of a fault schedule. A check mark is added once all architectures have results
     for that schedule.
     """
@@ -151,7 +151,7 @@ def _paint_fault_schedule_selector(frame: Frame, scene: Scene, box: Box) -> None
     spare = inner.width + 2 - sum(len(name) + 2 for name in SCHEDULES)
     x = inner.x - 1
     for name in SCHEDULES if spare >= 0 else (chosen,):
-        x = _paint_schedule_name(frame, scene, x, inner.y, name)
+        x = _paint_fault_schedule_name(frame, scene, x, inner.y, name)
         x += max(0, min(2, spare // len(SCHEDULES)))
     variants = (comparison.about if comparison else ABOUT[chosen], ABOUT[chosen])
     frame.text(inner.x, inner.y + 1, first_fitting(variants, inner.width), "muted")
@@ -161,7 +161,7 @@ def _paint_fault_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
     inner = paint_panel(frame, box, "Fault schedule")
     for index, name in enumerate(SCHEDULES):
         y = inner.y + 3 * index
-        _paint_schedule_name(frame, scene, inner.x - 1, y, name)
+        _paint_fault_schedule_name(frame, scene, inner.x - 1, y, name)
         frame.text(inner.x, y + 1, ABOUT[name], "muted")
         frame.add_hitbox(inner.x, y, inner.width, 2, name)
 
@@ -373,7 +373,10 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
         (format_duration(both) if row.reigns else "–", "bad" if both else ""),
-        (format_percent(row.moved_fraction), "warn" if row.moved_fraction > 0.5 else ""),
+        (
+            format_percent(row.moved_replicas_fraction),
+            "warn" if row.moved_replicas_fraction > 0.5 else "",
+        ),
     ]
 
 

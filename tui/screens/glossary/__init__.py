@@ -26,12 +26,12 @@ from tui.screens.glossary import (
     recovery,
     ring,
 )
-from tui.screens.glossary.entry import E, Explanation
+from tui.screens.glossary.entry import E, GlossaryEntry
 from tui.status.state.system import reports_metric
 
 CLOCK: Final = E((), "The time of the event, by the clock of the node that reported it.")
 
-EXPLANATIONS: Final[tuple[Explanation, ...]] = tuple(
+EXPLANATIONS: Final[tuple[GlossaryEntry, ...]] = tuple(
     entry
     for area in (
         observed,
@@ -54,12 +54,12 @@ class GlossaryMatch(NamedTuple):
 
     start: int
     end: int
-    explanation: Explanation
+    explanation: GlossaryEntry
 
 
 class _Vocabulary(NamedTuple):
     pattern: re.Pattern[str]
-    explanations: tuple[Explanation, ...]
+    explanations: tuple[GlossaryEntry, ...]
     """The glossary entry for each capture group of the pattern."""
 
 

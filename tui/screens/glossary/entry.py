@@ -9,7 +9,7 @@ from msgspec import Struct
 from cluster.values.snapshot import ReportedFigure
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 
@@ -17,7 +17,7 @@ SceneDescriber = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""
 
 
-class Explanation(Struct, frozen=True):
+class GlossaryEntry(Struct, frozen=True):
     """A glossary entry that defines one or more labels of the dashboard."""
 
     words: tuple[str, ...]
@@ -38,7 +38,7 @@ class Explanation(Struct, frozen=True):
     """A sentence that follows `definition`, and that a small panel omits."""
 
 
-def definition_with_live_values(entry: Explanation, scene: Scene) -> str:
+def definition_with_live_values(entry: GlossaryEntry, scene: Scene) -> str:
     """Return the meaning of an entry, followed by a line with its current values."""
     if entry.figure is not None and (missing := unavailable_reason(scene.view, entry.figure)):
         return missing
@@ -47,17 +47,17 @@ def definition_with_live_values(entry: Explanation, scene: Scene) -> str:
     )
 
 
-def definition_text(entry: Explanation, scene: Scene) -> str:
+def definition_text(entry: GlossaryEntry, scene: Scene) -> str:
     """Return the definition of a glossary entry. The wording depends on the kind of cluster that is
     being shown.
     """
     engine, usual = engine_info(scene.view), f"{entry.definition} {entry.more}".rstrip()
     if engine is None:
         return usual
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     with_masters = entry.master_definition if ring is not None and ring.led else ""
     return (with_masters or entry.external_definition or usual).replace("{}", engine.engine)
 
 
-E = Explanation
+E = GlossaryEntry
 """Short name for the tables of entries."""

@@ -12,9 +12,9 @@ from tui.status.details.node_detail import NOW_US, metric_trend, summarize_node
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.coverage import (
     StateName,
-    common_ring,
+    live_replica_histogram,
+    most_common_ring,
     node_states,
-    partitions_by_replica_count,
     replicas_per_member,
 )
 from tui.status.state.masters import architecture_of, leaders
@@ -38,7 +38,7 @@ def live_nodes(scene: Scene) -> list[NodeView]:
     return [node for node in scene.view.nodes.values() if is_live(node, scene.now)]
 
 
-def make_state_describer(*state_names: StateName) -> SceneDescriber:
+def make_nodes_in_state_describer(*state_names: StateName) -> SceneDescriber:
     """Return a function that names the nodes in one of these states."""
 
     def describe_matching_nodes(scene: Scene) -> str:
@@ -88,7 +88,7 @@ def describe_hints(scene: Scene) -> str:
 
 
 def describe_partitions(scene: Scene) -> str:
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     if ring is None:
         return ""
     if ring.slots:
@@ -97,7 +97,7 @@ def describe_partitions(scene: Scene) -> str:
 
 
 def describe_replicas(scene: Scene) -> str:
-    counts = partitions_by_replica_count(
+    counts = live_replica_histogram(
         scene.view.nodes, member_agreement(scene.view, scene.now), scene.now
     )
     if not counts:
@@ -110,7 +110,7 @@ def describe_replicas(scene: Scene) -> str:
 
 
 def describe_ring_shares(scene: Scene) -> str:
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     held = replicas_per_member(ring) if ring is not None else {}
     total = sum(held.values())
     if not total:
@@ -137,7 +137,7 @@ def describe_longest_silence(scene: Scene) -> str:
     return f"The longest silence is that of {longest}, at {duration(scene.now - known[longest])}."
 
 
-def describe_view_agreement(scene: Scene) -> str:
+def describe_membership_agreement(scene: Scene) -> str:
     membership = member_agreement(scene.view, scene.now)
     if membership.network_groups:
         return f"The cluster is split: {' | '.join(join_spaced(list(s), 4) for s in membership.network_groups)}."
@@ -145,7 +145,9 @@ def describe_view_agreement(scene: Scene) -> str:
         return ""
     if membership.all_agree:
         return f"Now all {len(membership.observers)} views are the same."
-    return f"Now {membership.agreeing_count} of {len(membership.observers)} views are the same."
+    return (
+        f"Now {membership.agreeing_node_count} of {len(membership.observers)} views are the same."
+    )
 
 
 def describe_incarnations(scene: Scene) -> str:
@@ -241,6 +243,6 @@ def describe_suspicion_deadline(scene: Scene) -> str:
         if belief.deadline > scene.now and belief.state.label == "suspect"
     ]
     if not due:
-        return make_state_describer("suspect")(scene)
+        return make_nodes_in_state_describer("suspect")(scene)
     at, name = min(due)
     return f"{name} has {duration(at - scene.now)} left to respond."

@@ -8,8 +8,8 @@ from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import (
     describe_hints,
+    describe_membership_agreement,
     describe_selected_node,
-    describe_view_agreement,
     lag_now,
 )
 
@@ -20,15 +20,15 @@ _TREE: Final[tuple[ScreenName, ...]] = ("applications",)
 ENTRIES: Final = (
     E(("Membership views", "view of", "view", "views", "each row is one node's view"),
       "Each node keeps its own list of the members and their states. A row of the matrix shows one such view.",
-      describe_view_agreement, screens=_MATRIX),
+      describe_membership_agreement, screens=_MATRIX),
     E(("agrees with", "agrees", "views agree", "views differ"),
-      "The number of other reporting nodes that have exactly the same view.", describe_view_agreement, screens=_MATRIX),
+      "The number of other reporting nodes that have exactly the same view.", describe_membership_agreement, screens=_MATRIX),
     E(("seen alive",), "The number of other reporting nodes that consider this column's node alive.",
       screens=_MATRIX),
     E(("self",), "A node always considers itself alive.", screens=_MATRIX),
     E(("differs from majority", "differs from its side", "majority view"),
       "The majority view is the state that most nodes report. In a split, each side has its own majority.",
-      describe_view_agreement, screens=_MATRIX),
+      describe_membership_agreement, screens=_MATRIX),
     E(("no report", "last report"),
       "The node isn't reporting to the dashboard, so its current view is not available.",
       screens=("matrix", "node", "applications")),

@@ -9,7 +9,7 @@ from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import (
     describe_alive_nodes,
     describe_longest_silence,
-    describe_view_agreement,
+    describe_membership_agreement,
 )
 
 _OVERVIEW: Final[tuple[ScreenName, ...]] = ("home",)
@@ -20,12 +20,12 @@ ENTRIES: Final = (
       describe_alive_nodes, external_definition="The nodes of the {} cluster, and the state that each reports for the other members."),
     E(("a row is one node's view", "sees"),
       "A row shows what one node believes about the node of each narrow column. Dashes mean that it isn't reporting.",
-      describe_view_agreement, screens=_OVERVIEW),
+      describe_membership_agreement, screens=_OVERVIEW),
     E(("seen alive by",), "The number of reporting nodes that believe that this node is alive.",
-      describe_view_agreement, screens=_OVERVIEW),
+      describe_membership_agreement, screens=_OVERVIEW),
     E(("agree", "agrees", "views", "agreement"),
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",
-      describe_view_agreement),
+      describe_membership_agreement),
     E(("last heard",), "The time since another node last received a message directly from this node.",
       describe_longest_silence, screens=_OVERVIEW),
     E(("acted as master", "as master"),

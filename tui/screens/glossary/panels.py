@@ -6,7 +6,7 @@ from typing import Final
 
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
-from tui.screens.glossary.figures import describe_room_count, describe_view_agreement, p99_now
+from tui.screens.glossary.figures import describe_membership_agreement, describe_room_count, p99_now
 
 _COMPARE: Final[tuple[ScreenName, ...]] = ("compare",)
 _PLOTS: Final[tuple[ScreenName, ...]] = ("plots",)
@@ -46,7 +46,7 @@ ENTRIES: Final = (
     E(("Traffic", "traffic", "between nodes"), "The total that all nodes send to each other, by message type.",
       screens=_PLOTS),
     E(("Convergence", "changes", "converged", "spreading"),
-      "The time that each membership change took to reach every node.", describe_view_agreement,
+      "The time that each membership change took to reach every node.", describe_membership_agreement,
       screens=_PLOTS),
     E(("at the clients", "at the nodes"), "Where the requests were counted.", screens=_PLOTS),
     E(("Memory", "as reported"), "The memory of all nodes together. Erlang and CouchDB report allocated memory, and the others resident memory.", screens=_PLOTS),

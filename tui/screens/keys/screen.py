@@ -26,21 +26,21 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.details.key_detail import (
     KEY_TARGET,
     compare_with_replicas,
-    count_replaced_values,
+    count_overwritten_values,
     format_context,
     key_history,
     recently_used_keys,
     replica_summary,
     value_text,
 )
-from tui.status.state.coverage import common_ring, node_state
+from tui.status.state.coverage import most_common_ring, node_state
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import Location, locate_key
+from tui.status.state.placement import PartitionLocation, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 from tui.status.text.quorums import quorum_rule
 from tui.view.format import StatusLine, counted, format_running_time, join_spaced, latency
-from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReadResult
+from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection, KeyReadResult
 from tui.view.key_operation import describe_operation, truncate_label
 from tui.view.text_width import text_width
 
@@ -147,9 +147,11 @@ def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: 
 # --- the replicas ---------------------------------------------------------------------------------
 
 
-def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspection) -> RemainingBox:
+def _paint_replicas(
+    frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
+) -> RemainingBox:
     """Paint the Replicas panel at the top of the area, and return the rest of the area."""
-    key, ring = inspection.key, common_ring(scene.view.nodes, scene.now)
+    key, ring = inspection.key, most_common_ring(scene.view.nodes, scene.now)
     location = locate_key(scene.view, ring, key) if ring is not None and key else None
     owners = location.replicas if location is not None else ()
     unreported = unavailable_reason(scene.view, "copies")
@@ -174,7 +176,7 @@ def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspectio
     return rest
 
 
-def _key_location_label(location: Location | None) -> TextVariants:
+def _key_location_label(location: PartitionLocation | None) -> TextVariants:
     if location is None:
         return ()
     if location.slot is not None:
@@ -187,7 +189,7 @@ def _paint_replica_table(
     frame: Frame,
     scene: Scene,
     box: Box,
-    inspection: Inspection,
+    inspection: KeyInspection,
     copies_with_is_owner: list[tuple[KeyCopy, bool]],
 ) -> None:
     """Draw a table of each node's copy of a key. Each item of `copies_with_is_owner` contains a node's response and
@@ -264,11 +266,11 @@ def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> RemainingBox:
     status = (f":quorum{example} changes them",) if scene.takes_keys else ()
     inner = paint_panel(frame, box, "Your quorums", subtitle=rule.label, status=status)
     for row, line in enumerate(lines):
-        _paint_line(frame, inner, row, line, "" if rule.overlaps else "warn")
+        _paint_line(frame, inner, row, line, "" if rule.quorums_overlap else "warn")
     return rest
 
 
-def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection) -> None:
+def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: KeyInspection) -> None:
     if box.height < 3 or engine_info(scene.view) is not None:
         return
     key = inspection.key
@@ -276,7 +278,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
     hidden = max(0, len(events) - (box.height - 2))
     notes = [f"{counted(hidden, 'earlier event')} not shown"] if hidden else []
     # A master numbers the writes of all keys together, so its versions don't count a key's writes.
-    older = count_replaced_values(inspection.copies)
+    older = count_overwritten_values(inspection.copies)
     if older and architecture_of(scene.view) == "masterless":
         notes.append(f"{counted(older, 'older value')} replaced")
     inner = paint_panel(

@@ -20,7 +20,7 @@ from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
-from tui.status.state.agreement import Agreement, member_agreement, suspected_by_majority
+from tui.status.state.agreement import MemberViews, member_agreement, suspected_by_majority
 from tui.status.state.system import engine_info, has_suspect_state, never_responded
 from tui.status.text.event_log import member_status_text
 from tui.view.format import counted, duration, join_spaced, latency
@@ -62,7 +62,7 @@ class _GossipTreeRow(NamedTuple):
 _CHANGES: Final = IdentityCache[MembershipChange | None](8)
 
 
-def latest_change(scene: Scene) -> MembershipChange | None:
+def latest_membership_change(scene: Scene) -> MembershipChange | None:
     """Return the most recent membership change. Changes about a node with an ongoing incident take
     priority.
 
@@ -91,7 +91,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
 
 
 def _membership_change_of(
-    scene: Scene, membership: Agreement, node_id: NodeId, ignored_observers: frozenset[NodeId]
+    scene: Scene, membership: MemberViews, node_id: NodeId, ignored_observers: frozenset[NodeId]
 ) -> MembershipChange | None:
     subject, nodes = membership.subjects[node_id], scene.view.nodes
     holders = [
@@ -118,7 +118,7 @@ def _poll_interval_us(scene: Scene) -> int:
 
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the path along which gossip spread the latest membership change."""
-    change, gossips = latest_change(scene), has_suspect_state(scene.view)
+    change, gossips = latest_membership_change(scene), has_suspect_state(scene.view)
     title = "Gossip tree" if gossips else "Detection order"
     if change is None:
         event = "spread between nodes" if gossips else "been detected by several nodes"
@@ -275,7 +275,7 @@ def compare_spread_with_prediction(scene: Scene) -> GossipSpreadComparison | Non
 
     Return None if there is no change or the nodes' configuration profile is unknown.
     """
-    change, config = latest_change(scene), reported_config(scene)
+    change, config = latest_membership_change(scene), reported_config(scene)
     if change is None or config is None:
         return None
     start = change.earliest_report.since

@@ -10,8 +10,8 @@ from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.members.disagreements import paint_disagreements_panel
-from tui.screens.members.gossip_tree import latest_change, paint_gossip_tree_panel
-from tui.screens.observed.groups import paint_membership_groups, preferred_groups_height
+from tui.screens.members.gossip_tree import latest_membership_change, paint_gossip_tree_panel
+from tui.screens.observed.groups import group_panels_total_height, paint_membership_groups
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, paint_matrix_panel
 from tui.status.state.system import engine_info
 
@@ -37,7 +37,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         rows = min(spare, max(_TREE_HEIGHT_MIN, box.height // 3))
         matrix, rest = box.split_bottom(rows if rows >= _PANEL_HEIGHT_MIN else 0)
     paint_matrix_panel(frame, scene, matrix)
-    _paint_latest_change(frame, scene, rest)
+    _paint_latest_member_change(frame, scene, rest)
     return frame
 
 
@@ -46,7 +46,7 @@ def _paint_cluster_and_group_matrices(frame: Frame, scene: Scene, box: Box) -> N
     system.
     """
     spare = max(box.height // 2, box.height - FIXED_ROWS - len(scene.view.nodes))
-    top, groups = box.split_bottom(min(preferred_groups_height(scene, box.width), spare))
+    top, groups = box.split_bottom(min(group_panels_total_height(scene, box.width), spare))
     has_history = box.width >= _SIDE_BY_SIDE_WIDTH
     matrix, history = top.split_left(box.width - _SIDE_WIDTH_MIN * has_history)
     paint_matrix_panel(frame, scene, matrix)
@@ -54,11 +54,11 @@ def _paint_cluster_and_group_matrices(frame: Frame, scene: Scene, box: Box) -> N
     paint_membership_groups(frame, scene, groups)
 
 
-def _paint_latest_change(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_latest_member_change(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the gossip tree. An external system doesn't date the changes before the first poll, so
     its disagreements are listed until there is a change.
     """
-    if engine_info(scene.view) is not None and latest_change(scene) is None:
+    if engine_info(scene.view) is not None and latest_membership_change(scene) is None:
         paint_disagreements_panel(frame, scene, box)
         return
     tree, history = box.split_bottom(box.height // 3 if box.height >= _HISTORY_FROM_HEIGHT else 0)

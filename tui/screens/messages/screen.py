@@ -8,7 +8,7 @@ from cluster.facts import (
     MemberChanged,
 )
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, muted_legend, paint_panel, paste_with_click_targets
+from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
@@ -16,13 +16,13 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
-    StoryLayout,
+    TraceLayout,
     inferred_gossip_lines,
     inferred_replication_lines,
     is_message_drawable,
     lay_out_trace,
     paint_trace_diagram,
-    symbol_colour_priority,
+    symbol_colour_and_priority,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.screens.panels.followed import find_stale_read
@@ -108,7 +108,7 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box
     if after - first < len(trace.steps):
         status = f"steps {first + 1}-{after} of {len(trace.steps)}"
     title = "One row per moment" if picture.is_rotated else "True time scale"
-    legend = muted_legend(*_diagram_footnotes(scene, trace, picture))
+    legend = dim_legend_entries(*_diagram_footnotes(scene, trace, picture))
     paint_panel(frame, box, title, subtitle=trace_title(trace), status=[status], legend=legend)
     details = paint_panel(frame, below, "Details")
     lines = summary + _details_panel_lines(scene, trace, traces, gossip, box.width)
@@ -117,7 +117,7 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box
         frame.text(details.x + 10, y, fit(text, details.width - 10), role)
 
 
-def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: StoryLayout) -> list[str]:
+def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: TraceLayout) -> list[str]:
     """Return notes for the diagram that give its start time, the active filter and the nodes that
     are not shown.
     """
@@ -182,7 +182,7 @@ def _details_panel_lines(
 def _symbol_legend(scene: Scene, trace: CausalTrace) -> str:
     """Return the legend for the symbols that appear in the diagram of a trace."""
     glyphs = SETS[scene.glyphs]
-    drawn = {symbol_colour_priority(scene, step)[0] for step in trace.steps}
+    drawn = {symbol_colour_and_priority(scene, step)[0] for step in trace.steps}
     crosses = ["lost (inferred)"] if any(arrow.lost for arrow in trace.arrows) else []
     if trace.subject == "accusation" and glyphs.dead in drawn:
         crosses.append("dead")

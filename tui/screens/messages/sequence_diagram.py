@@ -116,25 +116,31 @@ class DiagramStyle(NamedTuple):
 
 
 def paint_diagram(
-    frame: Frame, box: Box, diagram: SequenceDiagram, lanes: Sequence[Lifeline], style: DiagramStyle
+    frame: Frame,
+    box: Box,
+    diagram: SequenceDiagram,
+    lifelines: Sequence[Lifeline],
+    style: DiagramStyle,
 ) -> OmittedCount:
     """Draw the diagram in `box`, and return the number of rows that were left out."""
     margin = TIME_COLUMNS if style.detailed else 0
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
-    names = {lane.name for lane in lanes}
+    names = {lane.name for lane in lifelines}
     indexes = [i for i, row in enumerate(diagram.rows) if {row.source, row.target} <= names]
     if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
         return len(diagram.rows)
     has_room = style.detailed and area.height > len(indexes) + 1
     with_roles = bool(diagram.roles) and (has_room or style.stepping)
-    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_margins=style.detailed)
+    columns, gap = _lifeline_columns_and_gap(area, lifelines, wide_margins=style.detailed)
     header = area.y + (1 if with_roles else 0)
     if with_roles:
         _paint_node_roles(frame, area, diagram, columns, gap)
-    _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, style)
+    _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lifelines, style)
     if style.detailed:
         frame.text_right(area.x - 1, header, "ms", "muted")
-    placed = _visible_rows_and_heights(diagram, indexes, area.bottom - header - 1, style.focus)
+    placed = _visible_row_indexes_and_heights(
+        diagram, indexes, area.bottom - header - 1, style.focus
+    )
     y = header + 1
     for index, height in placed:
         row, line = diagram.rows[index], y + height - 1
@@ -223,7 +229,7 @@ def _paint_lifelines(
                 frame.text(x, y, "#" if style.ascii else "╏", "bad", bold=True)
 
 
-def _visible_rows_and_heights(
+def _visible_row_indexes_and_heights(
     diagram: SequenceDiagram, row_indexes: list[int], max_height: int, focus_row: int
 ) -> list[tuple[int, int]]:
     """Return the index and the height of each row that is drawn."""

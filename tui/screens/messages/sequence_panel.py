@@ -5,7 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, muted_legend, paint_panel, paste_with_click_targets
+from tui.draw.panel import (
+    Box,
+    dim_legend_entries,
+    first_fitting,
+    paint_panel,
+    paste_with_click_targets,
+)
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import (
     DiagramStyle,
@@ -14,7 +20,7 @@ from tui.screens.messages.sequence_diagram import (
     paint_diagram,
 )
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
-from tui.screens.panels.followed import find_stale_read, replayed_trace_and_step
+from tui.screens.panels.followed import find_stale_read, playing_trace_and_rows_played
 from tui.screens.panels.ring_state import short_node_labels
 from tui.status.stories.sequence import (
     SequenceDiagram,
@@ -46,7 +52,7 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the trace that is being replayed, or each node's traffic if nothing has been traced."""
     if box.width < 4 or box.height < 2:
         return
-    story, played = replayed_trace_and_step(scene)
+    story, played = playing_trace_and_rows_played(scene)
     stale_read = find_stale_read(scene, story) if story is not None else None
     diagram = sequence_diagram_of(story, scene.view, stale_read) if story is not None else None
     # A sampled cluster traces too few messages for a background exchange to be complete.
@@ -95,7 +101,7 @@ def _render_panel(
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _subtitle_and_status(scene, trace, box.width)
     missing = unavailable_reason(scene.view, "messages")
-    legend = muted_legend(missing or _uninvolved_nodes_note(scene, diagram, lanes))
+    legend = dim_legend_entries(missing or _uninvolved_nodes_note(scene, diagram, lanes))
     if (read := find_stale_read(scene, trace)) and read.missed:
         cause = STALE_CAUSES[read.missed.cause][0]
         legend = [[(first_fitting((f"stale, because {cause}", cause), box.width - 6), "bad")]]

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, muted_legend, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, first_fitting, paint_panel
 from tui.scene import Scene, format_clock
 from tui.screens.messages.sequence_diagram import (
     TIME_COLUMNS,
@@ -23,7 +23,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import CausalTrace
 from tui.status.stories.story_list import YOURS, TraceListEntry, list_entry_id, trace_list_entries
-from tui.status.stories.story_playback import is_caused_by_split
+from tui.status.stories.story_playback import is_caused_by_netsplit
 from tui.status.stories.story_selection import STORY_TARGET, selected_row_index
 from tui.status.stories.story_text import summary_sentences, trace_title
 from tui.status.stories.trace_index import TraceIndex
@@ -124,9 +124,9 @@ def _paint_sequence(
         notes.append(f"only {scene.story_selection.only.display_text}")
     if idle := count_uninvolved_nodes(scene.view, diagram, lanes):
         notes.append(f"{counted(idle, 'other node')} took no part")
-    legend = muted_legend(*notes)
+    legend = dim_legend_entries(*notes)
     statuses = [f"{position_label}, {status}", status] if position_label else [status]
-    is_split = is_caused_by_split(trace, scene.story_selection.kept)
+    is_split = is_caused_by_netsplit(trace, scene.story_selection.kept)
     name = f"{trace.about} across the split" if is_split else trace_title(trace)
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)

@@ -31,7 +31,7 @@ from cluster.facts import (
     SuspicionRaised,
 )
 from cluster.values.members import MemberState, NodeId
-from tui.draw.axis import StepAxis, TimeAxisWithBreaks, build_axis_with_breaks
+from tui.draw.axis import EventOrderAxis, TimeAxisWithBreaks, build_axis_with_breaks
 from tui.draw.frame import (
     DOTS_X,
     DOTS_Y,
@@ -67,8 +67,8 @@ LANE_MOST: Final = 26
 """Maximum number of columns between two lanes of the rotated diagram."""
 
 
-class StoryLayout(Struct, frozen=True):
-    axis: TimeAxisWithBreaks | StepAxis
+class TraceLayout(Struct, frozen=True):
+    axis: TimeAxisWithBreaks | EventOrderAxis
     rows: dict[NodeId, int]
     """The row of each lane, or its column in the rotated diagram."""
     folded: tuple[NodeId, ...]
@@ -83,7 +83,7 @@ class StoryLayout(Struct, frozen=True):
     @property
     def is_rotated(self) -> bool:
         """Whether the diagram is rotated, so that the lanes are vertical."""
-        return isinstance(self.axis, StepAxis)
+        return isinstance(self.axis, EventOrderAxis)
 
     def to_screen_xy(self, time_pos: int, lane_pos: int) -> CellXY:
         """Convert a position along the time axis and across the lanes to (x, y)."""
@@ -103,7 +103,7 @@ def step_time_us(step: TraceStep) -> int:
 
 def lay_out_trace(
     scene: Scene, trace: CausalTrace, origin: CellXY, size: tuple[int, int]
-) -> StoryLayout:
+) -> TraceLayout:
     """Lay out the node lanes and the time axis of a trace. `origin` is (x, y) and `size` is (width,
     height), in cells.
     """
@@ -123,12 +123,12 @@ def lay_out_trace(
     lanes = {name: y + 1 + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
     ends = min(lanes.values()), max(lanes.values())
-    return StoryLayout(axis, lanes, folded, steps, (first, after), *ends)
+    return TraceLayout(axis, lanes, folded, steps, (first, after), *ends)
 
 
 def _lay_out_rotated(
     scene: Scene, trace: CausalTrace, origin: CellXY, size: tuple[int, int]
-) -> StoryLayout:
+) -> TraceLayout:
     """Lay out the trace diagram with time running downward. If not all rows fit, the rows around
     the selected step are shown.
     """
@@ -143,10 +143,10 @@ def _lay_out_rotated(
         first, after = visible_step_range(trace, scene.story_selection, after - first - 1)
     times = _unique_step_times_us(trace, first, after)
     item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
-    axis = StepAxis(times, y + 1, item)
+    axis = EventOrderAxis(times, y + 1, item)
     lanes = {name: x + TIMES + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
-    return StoryLayout(
+    return TraceLayout(
         axis, lanes, folded, trace.steps[first:after], (first, after), y + 1, axis.last_row
     )  # fmt: skip
 
@@ -179,7 +179,7 @@ def paint_trace_diagram(
     frame: Frame,
     scene: Scene,
     trace: CausalTrace,
-    layout: StoryLayout,
+    layout: TraceLayout,
     gossip: list[ConcurrentGossip],
 ) -> None:
     """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
@@ -206,14 +206,14 @@ def _steps_related_to_selection(scene: Scene, trace: CausalTrace) -> frozenset[F
     )
 
 
-def _paint_row_times(frame: Frame, axis: StepAxis) -> None:
+def _paint_row_times(frame: Frame, axis: EventOrderAxis) -> None:
     """Label each row with the time since the start of the trace."""
     for at in axis.times:
         text = "0" if at == axis.start_us else f"+{latency(at - axis.start_us)}"
         frame.text_right(TIMES - 2, axis.column(at), text, "muted")
 
 
-def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: TimeAxisWithBreaks) -> None:
+def _paint_axis_times(frame: Frame, layout: TraceLayout, axis: TimeAxisWithBreaks) -> None:
     """Label each segment of the time axis with its start time, and each omitted idle period with
     its duration.
     """
@@ -236,7 +236,7 @@ def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: TimeAxisWithBreak
 
 
 def _paint_node_lifeline(
-    frame: Frame, scene: Scene, layout: StoryLayout, name: NodeId, *, in_trace: bool
+    frame: Frame, scene: Scene, layout: TraceLayout, name: NodeId, *, in_trace: bool
 ) -> None:
     """Draw the line that represents one node in the trace diagram. A node that took part in the
     trace is drawn as running, even if it failed later.
@@ -271,7 +271,7 @@ def _paint_node_lifeline(
 
 
 def _paint_axis_breaks(
-    frame: Frame, scene: Scene, layout: StoryLayout, axis: TimeAxisWithBreaks
+    frame: Frame, scene: Scene, layout: TraceLayout, axis: TimeAxisWithBreaks
 ) -> None:
     """Draw a dotted line across the lanes wherever an idle period is omitted from the time axis."""
     mark = "┆" if scene.glyphs != "ascii" else ":"
@@ -303,14 +303,16 @@ def _paint_message_lines(
     frame: Frame,
     scene: Scene,
     trace: CausalTrace,
-    layout: StoryLayout,
+    layout: TraceLayout,
     gossip: list[ConcurrentGossip],
 ) -> LostMessageMarks:
     """Draw the messages, and return the positions of the crosses for lost messages."""
     dots = DotRaster(frame.width, layout.bottom - layout.top + 1)
     crosses: LostMessageMarks = []
     highlighted = _steps_related_to_selection(scene, trace)
-    paint_line = partial(_paint_message_line, dots, layout, _median_line_length(trace, layout))
+    paint_line = partial(
+        _paint_message_line, dots, layout, _median_message_line_length(trace, layout)
+    )
     for item in gossip:
         slope = MessageLine(item.sent.node, item.to, event_time_us(item.sent),
                   None if item.received is None else event_time_us(item.received), item.lost)  # fmt: skip
@@ -365,7 +367,7 @@ def inferred_replication_lines(trace: CausalTrace) -> list[MessageLine]:
     ]
 
 
-def is_message_drawable(layout: StoryLayout, message: ConcurrentGossip) -> bool:
+def is_message_drawable(layout: TraceLayout, message: ConcurrentGossip) -> bool:
     """Return whether a background message, such as gossip, can be drawn in the trace diagram. Both
     of its nodes must be shown, and the time axis must cover its times.
     """
@@ -375,7 +377,7 @@ def is_message_drawable(layout: StoryLayout, message: ConcurrentGossip) -> bool:
 
 
 def _paint_message_line(
-    dots: DotRaster, layout: StoryLayout, default_length: int, line: MessageLine, style: _LineStyle
+    dots: DotRaster, layout: TraceLayout, default_length: int, line: MessageLine, style: _LineStyle
 ) -> LostMessageMarks:
     """Draw one message. `style` contains the line's colour role, the colour role of the cross for a
     lost message, the drawing priority and the dot spacing.
@@ -383,7 +385,7 @@ def _paint_message_line(
     if line.source not in layout.rows or line.to not in layout.rows:
         return []
     role, crossed, rank, every = style
-    span = _visible_fraction_range(layout, line)
+    span = _visible_start_end_fractions(layout, line)
     if span is None:
         return []
     here, there = layout.rows[line.source], layout.rows[line.to]
@@ -397,7 +399,7 @@ def _paint_message_line(
                      for along, part in zip((along0, along1), span, strict=True))  # fmt: skip
     start, end = (_cell_centre(layout, *item) for item in ends)
     if line.received is None:
-        end = _lost_message_end(start, end, rotated=layout.is_rotated)
+        end = _lost_message_line_end(start, end, rotated=layout.is_rotated)
         every = max(3.0, every)
     dots.draw_line(start, end, intern_style(CellStyle(role)), priority=rank, spacing=every)
     if not line.lost:
@@ -406,7 +408,9 @@ def _paint_message_line(
     return [(min(x, dots.width - 2), y, crossed)]
 
 
-def _visible_fraction_range(layout: StoryLayout, line: MessageLine) -> tuple[float, float] | None:
+def _visible_start_end_fractions(
+    layout: TraceLayout, line: MessageLine
+) -> tuple[float, float] | None:
     """Return the visible part of a message's path as fractions from 0 to 1, or None if none is
     visible.
     """
@@ -420,13 +424,13 @@ def _visible_fraction_range(layout: StoryLayout, line: MessageLine) -> tuple[flo
     return max(0.0, (since - line.sent) / took), min(1.0, (until - line.sent) / took)
 
 
-def _cell_centre(layout: StoryLayout, time_pos: float, lane_pos: float) -> Point:
+def _cell_centre(layout: TraceLayout, time_pos: float, lane_pos: float) -> Point:
     """Return the centre of a cell, in dots."""
     x, y = (lane_pos, time_pos) if layout.is_rotated else (time_pos, lane_pos)
     return x * DOTS_X + 1.0, (y - layout.top) * DOTS_Y + 1.5
 
 
-def _median_line_length(trace: CausalTrace, layout: StoryLayout) -> int:
+def _median_message_line_length(trace: CausalTrace, layout: TraceLayout) -> int:
     """Return the median length of the message lines in a trace. Lost messages are drawn with this
     length.
     """
@@ -441,7 +445,7 @@ def _median_line_length(trace: CausalTrace, layout: StoryLayout) -> int:
     return max(least, min(most, lengths[len(lengths) // 2])) if lengths else most // 2
 
 
-def _lost_message_end(start: Point, end: Point, *, rotated: bool) -> Point:
+def _lost_message_line_end(start: Point, end: Point, *, rotated: bool) -> Point:
     """Return the point at which the line of a lost message ends. The line stops just short of the
     receiving node.
     """
@@ -451,7 +455,7 @@ def _lost_message_end(start: Point, end: Point, *, rotated: bool) -> Point:
     return x0 + (x1 - x0) * far, y0 + (y1 - y0) * far
 
 
-def symbol_colour_priority(scene: Scene, step: TraceStep) -> tuple[str, str, int]:
+def symbol_colour_and_priority(scene: Scene, step: TraceStep) -> tuple[str, str, int]:
     """Return a step's symbol, its colour role, and its priority among the steps in the same cell."""
     glyphs = SETS[scene.glyphs]
     match step.fact.payload:
@@ -481,7 +485,7 @@ def symbol_colour_priority(scene: Scene, step: TraceStep) -> tuple[str, str, int
 
 
 def _paint_step_symbols(
-    frame: Frame, scene: Scene, trace: CausalTrace, layout: StoryLayout
+    frame: Frame, scene: Scene, trace: CausalTrace, layout: TraceLayout
 ) -> None:
     """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
     most important step is drawn.
@@ -494,8 +498,8 @@ def _paint_step_symbols(
             x, y = layout.to_screen_xy(layout.axis.column(step_time_us(step)), across)
             cells.setdefault((y, x), []).append(step)
     for (y, x), steps in cells.items():
-        best = max(steps, key=lambda step: symbol_colour_priority(scene, step)[2])
-        glyph, role, _ = symbol_colour_priority(scene, best)
+        best = max(steps, key=lambda step: symbol_colour_and_priority(scene, step)[2])
+        glyph, role, _ = symbol_colour_and_priority(scene, best)
         bright = highlighted is None or any(step.id in highlighted for step in steps)
         here = any(step.id == chosen for step in steps)
         frame.text(x, y, glyph, "selection" if here else role if bright else "faint",
@@ -503,7 +507,7 @@ def _paint_step_symbols(
     for (y, x), steps in sorted(cells.items()):
         end = min([*_obstacle_columns_right_of(layout, x), *(other for row, other in cells if row == y and other > x),
                    frame.width - 1])  # fmt: skip
-        ranked = sorted(steps, key=lambda step: -symbol_colour_priority(scene, step)[2])
+        ranked = sorted(steps, key=lambda step: -symbol_colour_and_priority(scene, step)[2])
         labelled = next((step.fact for step in ranked if step_label(step.fact)), None)
         bright = highlighted is None or any(step.id in highlighted for step in steps)
         if labelled is not None and (label := _fit_event_label(labelled, trace.about, end - x - 3)):
@@ -520,7 +524,7 @@ def _fit_event_label(fact: Fact, implied_node: NodeId, width: int) -> str:
     return fit(full_label, width) if width >= WORD_LEAST else ""
 
 
-def _obstacle_columns_right_of(layout: StoryLayout, x: int) -> list[int]:
+def _obstacle_columns_right_of(layout: TraceLayout, x: int) -> list[int]:
     """Return the columns to the right of `x` that a label must not cover."""
     if isinstance(layout.axis, TimeAxisWithBreaks):
         return [cut.left for cut in layout.axis.cuts if cut.left > x]

@@ -174,14 +174,14 @@ def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     )
 
 
-def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane:
+def _gossip_convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane:
     changes, history = metrics.membership_changes(scene.view, scene.now), scene.view.history
     span = metrics.time_axis_span_us(changes, scene.now)
     if changes and history:
         observed = scene.now - min(history[0].at, changes[0].began)
         span = min(span, (observed // 2_000_000 + 2) * 2_000_000)
     end = metrics.convergence_axis_end_us(scene.now, span, columns)
-    rows = metrics.convergence_series(changes, end, span, columns)
+    rows = metrics.convergence_seconds_series(changes, end, span, columns)
     roles = (("converged", "good"), ("spreading", "warn"))
     unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
@@ -210,7 +210,7 @@ CHARTS: Final[dict[PlotName, Callable[[Scene, int, int], PlotPane]]] = {
     "latency": _combined_latency_chart,
     "answers": _throughput_chart,
     "traffic": _traffic_chart,
-    "agreement": _convergence_chart,
+    "agreement": _gossip_convergence_chart,
 }
 """The selectable charts. Each function takes the scene, a width in columns and a grid position."""
 

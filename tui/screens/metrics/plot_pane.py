@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
 from tui.draw.frame import DotRaster, Frame, style_by_id
-from tui.draw.panel import Box, fit, muted_legend, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS, Glyphs, GlyphSet
 from tui.scene import Scene, format_clock
@@ -108,7 +108,7 @@ def render_curves(
         symbol = _MARKERS[glyphs][number % 8]
         marker = library.marker(symbol, library.pixel(number + 1))
         for run in _split_at_gaps(values):
-            points = _simplify_flat_segments(run) if kind == "line" else run
+            points = _drop_points_inside_flat_runs(run) if kind == "line" else run
             xs = [float(column) for column, _ in points]
             ys = [min(max(value, 0.0), top) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
@@ -164,7 +164,7 @@ def _split_at_gaps(values: Values) -> list[CurvePoints]:
     return [run for run in runs if run]
 
 
-def _simplify_flat_segments(run: CurvePoints) -> CurvePoints:
+def _drop_points_inside_flat_runs(run: CurvePoints) -> CurvePoints:
     """Remove the interior points of horizontal line segments, because each point takes 30 µs to
     draw.
     """
@@ -270,7 +270,12 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     note = pane.note or (_LANES_NOTE if _can_stack_curves(pane, _plot_height(box)) else "")
     status = (pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest)
     inner = paint_panel(
-        frame, box, pane.title, subtitle=pane.subtitle, status=status, legend=muted_legend(note)
+        frame,
+        box,
+        pane.title,
+        subtitle=pane.subtitle,
+        status=status,
+        legend=dim_legend_entries(note),
     )
     if inner.width < LEAST[0] or inner.height < LEAST[1]:
         return

@@ -145,7 +145,7 @@ def _selected_plot_name(scene: Scene) -> PlotName:
     return scene.plot or PLOTS[0]
 
 
-def _normalized_heights(chart: PlotPane, width: int) -> list[float | None]:
+def _normalized_sparkline_values(chart: PlotPane, width: int) -> list[float | None]:
     """Resample the first curve to `width` columns, as heights from 0 to 1. Peaks are kept."""
     peaks = max_per_column(chart.lines[0].values, width)
     return [None if peak is None else chart.axis.height_fraction(peak) for peak in peaks]
@@ -179,7 +179,9 @@ def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -
         )
         x = inner.x + 13
         if chart.has_values and spark_width:
-            curve = sparkline_text(_normalized_heights(chart, spark_width), 1.0, scene.glyphs)
+            curve = sparkline_text(
+                _normalized_sparkline_values(chart, spark_width), 1.0, scene.glyphs
+            )
             paint_sparkline(frame, (x, y), curve, "accent", scene.glyphs)
             x += spark_width + 2
         frame.text(
@@ -217,7 +219,7 @@ def _paint_sidebar_entry(
     frame.text_right(box.right, box.y, _chart_summary_text(chart, box.right - x - 2))
     rows = box.height - 2
     frame.text(box.x, box.y + rows, SETS[scene.glyphs].ghost * box.width, "border")
-    for x, height in enumerate(_normalized_heights(chart, box.width), box.x):
+    for x, height in enumerate(_normalized_sparkline_values(chart, box.width), box.x):
         if height is not None:
             for up, char in enumerate(vertical_bar_glyphs(height, rows, scene.glyphs)):
                 frame.text(x, box.y + rows - up, char, "accent")

@@ -33,19 +33,19 @@ _LABEL_WIDTH: Final = 15
 _ORDINALS: Final = {1: "1st", 2: "2nd", 3: "3rd"}
 
 
-class Field(NamedTuple):
+class LabelledValue(NamedTuple):
     label: str
     value: str
     role: str = ""
 
 
-def paint_fields_panel(frame: Frame, box: Box, title: str, fields: Sequence[Field]) -> None:
+def paint_fields_panel(frame: Frame, box: Box, title: str, fields: Sequence[LabelledValue]) -> None:
     hidden = len(fields) - max(0, box.height - 2)
     inner = paint_panel(frame, box, title, legend=[[(f"… {hidden} more", "muted")]] * (hidden > 0))
     paint_fields(frame, inner, fields)
 
 
-def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
+def paint_fields(frame: Frame, box: Box, fields: Sequence[LabelledValue]) -> None:
     """Draw one field per row. The values are aligned, except those that would not fit."""
     column = max((text_width(field.label) + 2 for field in fields if field.label), default=0)
     for y, field in enumerate(fields[: box.height], box.y):
@@ -56,24 +56,24 @@ def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
             frame.text(box.x + offset, y, fit(field.value, box.width - offset), field.role)
 
 
-def system_specific_fields(node: NodeView) -> list[Field]:
+def external_system_fields(node: NodeView) -> list[LabelledValue]:
     """Return the tags and figures that only an external system reports."""
-    tags = [Field(f"tag {key}", value) for key, value in node.tags.items()]
+    tags = [LabelledValue(f"tag {key}", value) for key, value in node.tags.items()]
     others = [extra for extra in node.extras if extra[0] not in (PORT_LABEL, SHELL_LABEL)]
-    return [*tags, *(Field(display_label(label), value) for label, value in others)]
+    return [*tags, *(LabelledValue(display_label(label), value) for label, value in others)]
 
 
-def wrap_fields(fields: list[Field], width: int) -> list[Field]:
+def wrap_fields(fields: list[LabelledValue], width: int) -> list[LabelledValue]:
     """Wrap values that are too long onto additional rows."""
     room = max(8, width - 2 - max((text_width(field.label) for field in fields), default=0))
     return [
-        Field("" if row else field.label, line, field.role)
+        LabelledValue("" if row else field.label, line, field.role)
         for field in fields
         for row, line in enumerate(wrap(field.value, room) or [""])
     ]
 
 
-def storage_summary(scene: Scene, node: NodeView) -> list[Field]:
+def storage_summary(scene: Scene, node: NodeView) -> list[LabelledValue]:
     """Return a short summary of the data that a node stores. The summary is shown when the screen
     has no room for the Data panel.
     """
@@ -83,10 +83,10 @@ def storage_summary(scene: Scene, node: NodeView) -> list[Field]:
         *_hint_fields(scene, node),
         *_transfer_and_fault_fields(node),
     ]
-    return [*fields, Field("rooms", f"{rooms:,}")] if rooms else fields
+    return [*fields, LabelledValue("rooms", f"{rooms:,}")] if rooms else fields
 
 
-def storage_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
+def storage_fields(scene: Scene, node: NodeView, width: int) -> list[LabelledValue]:
     """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
     fields = [
         *_replica_fields(scene, node),
@@ -100,104 +100,116 @@ def storage_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
     if count:
         names = " ".join(rooms) + " …" * (count > len(rooms))
         first = wrap(names, max(8, room - 2), break_on_hyphens=False)[0]
-        fields.append(Field(counted(count, "room"), names if len(names) <= room else f"{first} …"))
+        fields.append(
+            LabelledValue(counted(count, "room"), names if len(names) <= room else f"{first} …")
+        )
     for rank, partitions in enumerate(
         partitions_by_replica_rank(scene.view, node.name, scene.now), 1
     ):
         lines = wrap(format_ranges(partitions), room, max_lines=3, placeholder=" …")
         label = f"{_ORDINALS.get(rank, f'{rank}th')} replica of"
-        fields += [Field("" if row else label, line) for row, line in enumerate(lines)]
+        fields += [LabelledValue("" if row else label, line) for row, line in enumerate(lines)]
     return fields
 
 
-def _replica_fields(scene: Scene, node: NodeView) -> list[Field]:
+def _replica_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
     if node.ring is None:
-        return [Field("replicas", "not reported", "faint")] * reports_metric(scene.view, "ring")
+        return [LabelledValue("replicas", "not reported", "faint")] * reports_metric(
+            scene.view, "ring"
+        )
     owned = sum(map(len, partitions_by_replica_rank(scene.view, node.name, scene.now)))
     keys = f", {counted(node.keys, 'key')}" if owned else ""
-    return [Field("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")]
+    return [
+        LabelledValue("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")
+    ]
 
 
-def _hint_fields(scene: Scene, node: NodeView) -> list[Field]:
-    fields: list[Field] = []
+def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
+    fields: list[LabelledValue] = []
     if node.hints:
         stored = ", ".join(f"{hint.count:,} for {hint.target}" for hint in node.hints)
         if len(node.hints) > 3:
             stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
-        fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
+        fields.append(LabelledValue("hints stored", f"{stored}, oldest {age}", "warn"))
     elif node.engine_info is None:
-        fields.append(Field("hints stored", "none", "faint"))
+        fields.append(LabelledValue("hints stored", "none", "faint"))
     waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))
     if waiting:
         holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
         total = f"{sum(waiting.values()):,} on {join_spaced(list(waiting), 4)}"
-        fields.append(Field("hints waiting", holders if len(waiting) <= 3 else total, "warn"))
+        fields.append(
+            LabelledValue("hints waiting", holders if len(waiting) <= 3 else total, "warn")
+        )
     return fields
 
 
-def _transfer_and_fault_fields(node: NodeView) -> list[Field]:
-    fields: list[Field] = []
+def _transfer_and_fault_fields(node: NodeView) -> list[LabelledValue]:
+    fields: list[LabelledValue] = []
     if node.filling:
         waiting = f", waiting for {node.waiting_on}" if node.waiting_on else ""
         fields.append(
-            Field("receiving", format_partitions(node.ring, node.filling) + waiting, "joining")
+            LabelledValue(
+                "receiving", format_partitions(node.ring, node.filling) + waiting, "joining"
+            )
         )
     for row in list(node.transfers.values())[:2]:
         source = f" from {row.source}" if row.source else ""
         progress = f"{row.keys:,} keys, {row.size / 1e6:.1f} MB{source}"
         state = f"waiting for {row.waiting_on}" if row.waiting_on else progress
-        fields.append(Field(f"partition {row.partition}", state, "joining"))
+        fields.append(LabelledValue(f"partition {row.partition}", state, "joining"))
     if node.drain is not None:
         remaining = f"{counted(node.drain.partitions, 'partition')} to transfer"
-        fields.append(Field("draining", node.drain.waiting_on or remaining, "warn"))
+        fields.append(LabelledValue("draining", node.drain.waiting_on or remaining, "warn"))
     if node.faults:
-        fields.append(Field("link faults", ", ".join(node.faults), "bad"))
+        fields.append(LabelledValue("link faults", ", ".join(node.faults), "bad"))
     return fields
 
 
-def _anti_entropy_field(scene: Scene, node: NodeView) -> Field:
+def _anti_entropy_field(scene: Scene, node: NodeView) -> LabelledValue:
     """Describe the node's latest anti-entropy exchanges with reachable peers. Results for
     unreachable peers are outdated and ignored.
     """
     alive = {name for name, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
     compared = [tree for tree in node.trees if tree.at and tree.peer in alive]
     if not compared:
-        return Field("anti-entropy", "no current result", "faint")
+        return LabelledValue("anti-entropy", "no current result", "faint")
     ago = f"{age(scene.now - max(tree.at for tree in compared))} ago"
     differing = [tree for tree in compared if not tree.is_in_sync]
     if not differing:
-        return Field(
+        return LabelledValue(
             "anti-entropy", f"in sync with {join_spaced([t.peer for t in compared], 4)}, {ago}"
         )
     worst = max(differing, key=lambda tree: (tree.differing + tree.unready, tree.peer))
     count = f"{worst.differing + worst.unready} of {worst.shared}"
-    return Field("anti-entropy", f"{count} differ from {worst.peer}, {ago}", "warn")
+    return LabelledValue("anti-entropy", f"{count} differ from {worst.peer}, {ago}", "warn")
 
 
-def failure_detector_fields(scene: Scene) -> list[Field]:
+def failure_detector_fields(scene: Scene) -> list[LabelledValue]:
     """Return the settings that determine how fast a failure is detected, if the profile is known."""
     config = reported_config(scene)
     if config is None:
         return []
     membership, nodes = config.membership, len(scene.view.nodes)
     silent, refused = (
-        _format_timeout_range(membership, kind, nodes) for kind in ("silent", "refused")
+        _format_suspicion_timeouts(membership, kind, nodes) for kind in ("silent", "refused")
     )
     return [
-        Field("profile", config.profile),
-        Field("probe interval", duration(membership.probe_period_us)),
-        Field("probe timeout", f"{duration(membership.probe_timeout_us)}, then indirect probes"),
-        Field("suspicion timeout", f"{silent}; refused {refused}"),
-        Field("removal from ring", f"after {duration(membership.evict_after_us)} dead"),
-        Field(
+        LabelledValue("profile", config.profile),
+        LabelledValue("probe interval", duration(membership.probe_period_us)),
+        LabelledValue(
+            "probe timeout", f"{duration(membership.probe_timeout_us)}, then indirect probes"
+        ),
+        LabelledValue("suspicion timeout", f"{silent}; refused {refused}"),
+        LabelledValue("removal from ring", f"after {duration(membership.evict_after_us)} dead"),
+        LabelledValue(
             "gossip",
             f"{membership.gossip_fanout} peers every {duration(membership.gossip_period_us)}",
         ),
     ]
 
 
-def _format_timeout_range(
+def _format_suspicion_timeouts(
     config: MembershipConfig, evidence: SuspicionEvidence, node_count: int
 ) -> str:
     """Format the shortest and the longest possible suspicion timeout. The shortest applies if all

@@ -12,7 +12,7 @@ from tui.draw.sparkline import paint_sparkline, sparkline_text
 from tui.draw.stretch import history_buckets, stretch_to_width
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.node.data_panel import Field, paint_fields
+from tui.screens.node.data_panel import LabelledValue, paint_fields
 from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
 from tui.status.state.system import engine_info, reports_metric
@@ -74,7 +74,7 @@ def paint_metrics_panel(
     node: NodeView,
     *,
     chart_rows: int = 1,
-    details: Sequence[Field] = (),
+    details: Sequence[LabelledValue] = (),
 ) -> None:
     """Draw the charts, followed by `details`. The charts span the node's history, up to one minute."""
     columns = box.width - 4 - _LABEL_WIDTH - _VALUE_WIDTH

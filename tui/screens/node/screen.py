@@ -17,12 +17,12 @@ from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.node.data_panel import (
-    Field,
+    LabelledValue,
+    external_system_fields,
     failure_detector_fields,
     paint_fields_panel,
     storage_fields,
     storage_summary,
-    system_specific_fields,
     wrap_fields,
 )
 from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
@@ -48,7 +48,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     name, box = displayed_node(scene), body_box(width, height)
     if name is None:
         paint_chrome(frame, scene, "node")
-        paint_fields_panel(frame, box, "Node", [Field("", "No node has reported yet.", "faint")])
+        paint_fields_panel(
+            frame, box, "Node", [LabelledValue("", "No node has reported yet.", "faint")]
+        )
         return frame
     # A node that has never responded doesn't know which system it belongs to.
     node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
@@ -79,7 +81,7 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     chart_rows = max(1, min(3, (left.height - 9) // max(1, charts)))
     metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
     paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
-    details = wrap_fields(system_specific_fields(node), right.width - 4)
+    details = wrap_fields(external_system_fields(node), right.width - 4)
     data = storage_fields(scene, node, right.width - 4)
     settings = failure_detector_fields(scene)
     peer_rows = max(4, len(scene.view.nodes) + 2)
@@ -87,8 +89,8 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     room = right.height - min(7, peer_rows) - 2 - (len(data) + 2) * bool(data)
     if len(details) > room > 0:
         count = sum(bool(field.label) for field in details[: room + 1]) - 1
-        details = wrap_fields(system_specific_fields(node)[:count], right.width - 4)
-        events = _paint_overflow_fields(frame, events, system_specific_fields(node)[count:])
+        details = wrap_fields(external_system_fields(node)[:count], right.width - 4)
+        events = _paint_overflow_fields(frame, events, external_system_fields(node)[count:])
     events = _paint_ring_ownership(frame, scene, events, node)
     _paint_events(frame, scene, events, node)
     sections = {"Details": details, "Data": data, "Failure detector": settings}
@@ -107,7 +109,7 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
 
 
 def _paint_narrow_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
-    details = system_specific_fields(node)
+    details = external_system_fields(node)
     rows = max(len(reported_metrics(scene, node)) + len(details), min(8, len(scene.view.nodes))) + 2
     top, events = box.split_top(rows if box.height - rows >= _EVENTS_HEIGHT_MIN else box.height)
     metrics, peers = top.split_left(top.width - 33 if top.width >= 70 else top.width)
@@ -116,7 +118,7 @@ def _paint_narrow_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -
     _paint_events(frame, scene, _paint_ring_ownership(frame, scene, events, node), node)
 
 
-def _paint_overflow_fields(frame: Frame, box: Box, fields: list[Field]) -> RemainingBox:
+def _paint_overflow_fields(frame: Frame, box: Box, fields: list[LabelledValue]) -> RemainingBox:
     """Draw the details that have no room elsewhere, and return the area that remains."""
     fields = wrap_fields(fields, box.width - 4)
     rows = len(fields) + 2
@@ -139,7 +141,7 @@ def _paint_ring_ownership(frame: Frame, scene: Scene, box: Box, node: NodeView) 
 def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> RemainingBox:
     """Draw the panel with the node's addresses, and return the area below it."""
 
-    def field_width(field: Field) -> int:
+    def field_width(field: LabelledValue) -> int:
         return len(field.label) + 1 + text_width(field.value)
 
     lines = wrap_items(_address_fields(node), field_width, box.width - 4, gap=3)
@@ -165,21 +167,26 @@ def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -
     return below
 
 
-def _address_fields(node: NodeView) -> list[Field]:
+def _address_fields(node: NodeView) -> list[LabelledValue]:
     if node.engine_info is None:
         return [
-            Field(
+            LabelledValue(
                 "HTTP address",
                 node.window or "unknown",
                 "accent" if node.window else "faint",
             ),
-            Field("gossip address", node.gossip or "unknown", "" if node.gossip else "faint"),
+            LabelledValue(
+                "gossip address", node.gossip or "unknown", "" if node.gossip else "faint"
+            ),
         ]
     known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
     first, *others = known or ["unknown"]
-    fields = [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
+    fields = [
+        LabelledValue("address", first, "accent"),
+        *(LabelledValue("peer address", each) for each in others),
+    ]
     extras = (extra for extra in node.extras if extra[0] in (PORT_LABEL, SHELL_LABEL))
-    return fields + [Field(*extra, "accent") for extra in extras]
+    return fields + [LabelledValue(*extra, "accent") for extra in extras]
 
 
 def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:

@@ -12,7 +12,7 @@ from tui.scene import Scene
 from tui.screens.observed.table import paint_paragraphs
 from tui.screens.panels.parts import node_name_colour
 from tui.screens.panels.ring_state import node_labels
-from tui.status.state.observed import group_agreement_text, group_nodes, member_state_in_group
+from tui.status.state.observed import group_agreement_text, member_state_in_group, nodes_of_group
 from tui.view.format import counted, joined, with_verb
 from tui.view.text_width import center, text_width
 
@@ -27,7 +27,7 @@ def group_panel_height(scene: Scene) -> int:
     return 3 + max(sum(len(o.observers) for o in g.opinions) for g in scene.view.observed.groups)
 
 
-def preferred_groups_height(scene: Scene, width: int) -> int:
+def group_panels_total_height(scene: Scene, width: int) -> int:
     """Return the height needed to show the panels of all groups at their preferred width."""
     return group_panel_height(scene) * -(
         -len(scene.view.observed.groups) // max(1, width // _WIDTH_ROOMY)
@@ -37,7 +37,9 @@ def preferred_groups_height(scene: Scene, width: int) -> int:
 def paint_membership_groups(frame: Frame, scene: Scene, box: Box) -> None:
     """Fill a box with the panels of the groups, starting at `scene.group`."""
     groups = scene.view.observed.groups
-    width = _WIDTH_ROOMY if preferred_groups_height(scene, box.width) <= box.height else _WIDTH_MIN
+    width = (
+        _WIDTH_ROOMY if group_panels_total_height(scene, box.width) <= box.height else _WIDTH_MIN
+    )
     columns = max(1, min(len(groups), box.width // width))
     rows = max(1, min(-(-len(groups) // columns), box.height // group_panel_height(scene)))
     start = scene.group % len(groups)
@@ -69,7 +71,7 @@ def _paint_group_matrix(
         legend=legend,
         border="border" if agreed else "warn",
     )  # fmt: skip
-    names = group_nodes(group)
+    names = nodes_of_group(group)
     held = {name: opinion for opinion in group.opinions for name in opinion.observers}
     labels = node_labels(tuple(names), max(6, inner.width // 4))
     left = 2 + max(4, *map(text_width, labels.values()))

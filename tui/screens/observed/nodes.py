@@ -6,7 +6,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.events.screen import paint_events_panel
-from tui.screens.node.data_panel import system_specific_fields
+from tui.screens.node.data_panel import external_system_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
 from tui.screens.panels.parts import filtered_nodes, names_around_selection, node_name_colour
@@ -48,7 +48,7 @@ def _paint_node_statistics(frame: Frame, scene: Scene, box: Box) -> None:
     nodes, states = [scene.view.nodes[name] for name in names], node_states(scene.view, scene.now)
     labels = node_labels(tuple(scene.view.nodes), max(6, inner.width // 5))
     figures = [
-        {field.label: field.value for field in system_specific_fields(node)} for node in nodes
+        {field.label: field.value for field in external_system_fields(node)} for node in nodes
     ]
     roles = ["" if is_live(node, scene.now) else "faint" for node in nodes]
     paint_table(frame, inner, [

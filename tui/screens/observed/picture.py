@@ -22,14 +22,13 @@ from tui.draw.cluster_drawing import (
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
-from tui.draw.ring_band import Arc, Segment, legend_swatch, segment_label_boxes
+from tui.draw.ring_band import Arc, RingSegment, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     SELECTED_MARK,
-    arcs_and_is_highlighted,
     diagram_legend,
     diagram_node_labels,
     needs_monochrome,
@@ -38,6 +37,7 @@ from tui.screens.panels.cluster_picture import (
     paint_border,
     paint_cluster_diagram,
     paint_ring_panel,
+    ring_arcs_and_has_highlight,
     summarise_cluster,
 )
 from tui.screens.panels.ring_state import node_initials, node_labels, ring_state, shorten
@@ -45,7 +45,6 @@ from tui.status.state.observed import (
     NOT_INSPECTED,
     KeyPlacement,
     RingAvailability,
-    agreement_text,
     format_count,
     format_range,
     invalid_key_reason,
@@ -54,7 +53,8 @@ from tui.status.state.observed import (
     place_key,
     plural,
     range_bounds,
-    range_severity,
+    range_severity_level,
+    ring_agreement_text,
     ring_availability,
     ring_name,
     ring_to_display,
@@ -121,7 +121,7 @@ def is_diagram_worth_showing(scene: Scene) -> bool:
     if len({frozenset(owners_of(layout, index)) for index in ranges}) > 1:
         return True
     state = current_availability(scene, layout)
-    return state.is_known and len(set(health_per_arc(layout, state.live, PARTS))) > 1
+    return state.is_known and len(set(worst_health_per_arc(layout, state.live, PARTS))) > 1
 
 
 def _busiest_link_arrows(scene: Scene) -> tuple[Arrow, ...]:
@@ -150,7 +150,7 @@ def _arrow_legend(arrows: tuple[Arrow, ...]) -> list[StyledText]:
     return [[("▶", "accent"), (" busiest links", "muted")]] if arrows else []
 
 
-def highlighted_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
+def highlighted_key_placement(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
     """Return the placement of the range to highlight on the ring.
 
     This is the range selected on the Ring tab. If no range is selected, it is the range that
@@ -168,13 +168,13 @@ def highlighted_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
 
 
 @lru_cache(maxsize=32)
-def health_per_arc(
+def worst_health_per_arc(
     layout: RingLayout, live_owner_counts: tuple[int, ...], arc_count: int
 ) -> tuple[Health, ...]:
     """Divide the ring into equal parts, and return the health of the worst range in each."""
     health, positions = [Health.FULL] * arc_count, ring_size(layout)
     for index, count in enumerate(live_owner_counts):
-        if level := range_severity(layout, index, count):
+        if level := range_severity_level(layout, index, count):
             first, last = (bound - layout.lowest for bound in range_bounds(layout, index))
             last += positions * (last < first)
             for part in range(first * arc_count // positions, last * arc_count // positions + 1):
@@ -218,12 +218,15 @@ def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability)
         text = f"{share} unavailable" if is_unserved else f"{share} below {terms.quorum}"
         return [f"{text} {side}".rstrip(), f"{share} {side}" if side else text, share], "bad"
     if not ring.all_nodes_agree:
-        return [f"{glyphs.differs} {agreement_text(ring)}", f"{glyphs.differs} differs"], "warn"
+        return [
+            f"{glyphs.differs} {ring_agreement_text(ring)}",
+            f"{glyphs.differs} differs",
+        ], "warn"
     if state.degraded.ranges:
         share = f"{glyphs.suspect} {percent(state.degraded.fraction)}"
         text = f"{share} with {plural(terms.replica)} down"
         return [f"{text} {side}".rstrip(), text, f"{share} lacks a {terms.replica}", share], "warn"
-    return [f"{glyphs.yes} {agreement_text(ring)}", f"{glyphs.yes} agreed"], "good"
+    return [f"{glyphs.yes} {ring_agreement_text(ring)}", f"{glyphs.yes} agreed"], "good"
 
 
 def paint_named_ring(
@@ -265,7 +268,7 @@ def _build_ring_drawing(
     arrows: tuple[Arrow, ...],
 ) -> ClusterDiagram:
     nodes, owned = ring_state(scene), ownership_fractions(layout)
-    marked = highlighted_range(scene, layout)
+    marked = highlighted_key_placement(scene, layout)
     labels = diagram_node_labels(scene, box)
     boxes = node_boxes(scene, nodes, labels, None, number_replicas=False)
     idle = out_of_service_nodes(scene.view)
@@ -280,8 +283,8 @@ def _build_ring_drawing(
         return node
 
     lit = _owned_arc_indexes(layout, scene.selected) if scene.selected in owned else None
-    arcs, _ = arcs_and_is_highlighted(
-        health_per_arc(layout, state.live, PARTS), lit, needs_monochrome(scene)
+    arcs, _ = ring_arcs_and_has_highlight(
+        worst_health_per_arc(layout, state.live, PARTS), lit, needs_monochrome(scene)
     )
     if not state.is_known:
         arcs = (Arc("muted"),) * PARTS
@@ -327,7 +330,7 @@ def _range_start_and_end_angles(layout: RingLayout) -> tuple[tuple[float, float]
 @lru_cache(maxsize=8)
 def _ring_segments_and_legend(
     layout: RingLayout, selected: NodeId | None
-) -> tuple[tuple[Segment, ...], StyledText]:
+) -> tuple[tuple[RingSegment, ...], StyledText]:
     """Return a segment for each range of a ring with few ranges, and the legend entry for the marks.
     The marks name all owners of a range, or only the first if there would be too many. A range
     that is too short for a mark has none.
@@ -338,11 +341,13 @@ def _ring_segments_and_legend(
         layout.terms,
     )
     count = layout.replicas if len(turns) * layout.replicas <= _OWNER_MARKS_MAX else 1
-    segments: list[Segment] = []
+    segments: list[RingSegment] = []
     note: StyledText = []
     for index, (start, end) in enumerate(turns):
         owners = owners_of(layout, index)[:count] if (end - start) * _SEPARATED_MAX >= 1 else ()
-        segment = Segment(start % 1.0, ",".join(marks[name] for name in owners if name in marks))
+        segment = RingSegment(
+            start % 1.0, ",".join(marks[name] for name in owners if name in marks)
+        )
         segments.append(segment._replace(ink=SELECTED_MARK) if selected in owners else segment)
         text = f"nodes with a {terms.replica}" if count > 1 else f"first {terms.replica}"
         if segment.mark and not note:
@@ -362,7 +367,7 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
     if scene.ring and not any(scene.ring in each.names for each in rings):
         entries.append([(f"{shorten(scene.ring, 16)} is gone", "warn")])
     if not ring.all_nodes_agree and state.critical.ranges:
-        entries.append([(f"{SETS[scene.glyphs].differs} {agreement_text(ring)}", "warn")])
+        entries.append([(f"{SETS[scene.glyphs].differs} {ring_agreement_text(ring)}", "warn")])
     if len(rings) > 1:
         key = [("v ", "accent")] if scene.takes_keys else []
         entries.append([*key, (f"{rings.index(ring) + 1} of {len(rings)}", "muted")])
@@ -370,7 +375,7 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
         return [*entries, [("last known layout", "muted")]]
     if state.side:
         entries.append([(f"for requests {netsplit_side_label(scene, state.side)}", "warn")])
-    arcs, _ = arcs_and_is_highlighted(tuple(Health), None, needs_monochrome(scene))
+    arcs, _ = ring_arcs_and_has_highlight(tuple(Health), None, needs_monochrome(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
     texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)
     levels = list(zip(arcs, (state.full, state.degraded, state.critical), texts, strict=True))

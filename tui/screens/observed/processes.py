@@ -8,7 +8,7 @@ from typing import Final
 from cluster.values.members import natural_sort_key
 from cluster.values.observed import NamedProcess
 from tui.draw.frame import Frame, StyledSpan
-from tui.draw.panel import Box, muted_legend, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.table import Column, paint_table
@@ -93,7 +93,7 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
         subtitle=selection if scene.selected else f"{total:,} in the cluster",
         status=[status if twice else f"{glyphs.yes} no duplicates"],
         status_role="bad" if twice else "good",
-        legend=muted_legend(*notes),
+        legend=dim_legend_entries(*notes),
     )
 
     def state_cell(process: NamedProcess) -> StyledSpan:

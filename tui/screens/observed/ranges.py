@@ -10,7 +10,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import (
     current_availability,
-    highlighted_range,
+    highlighted_key_placement,
     join_short_names,
     netsplit_side_label,
 )
@@ -20,7 +20,7 @@ from tui.status.state.observed import (
     format_range,
     percent,
     plural,
-    range_severity,
+    range_severity_level,
     ring_name,
 )
 from tui.view.format import capitalized
@@ -36,7 +36,7 @@ from tui.view.ring_ranges import (
 
 def range_colour(layout: RingLayout, range_index: int, live_owner_count: int) -> ColourRole:
     """Return the colour role of a range that has `live_owner_count` owners up."""
-    return ("good", "warn", "bad")[range_severity(layout, range_index, live_owner_count)]
+    return ("good", "warn", "bad")[range_severity_level(layout, range_index, live_owner_count)]
 
 
 def owners_text(scene: Scene, owners: tuple[NodeId, ...], down: frozenset[NodeId]) -> str:
@@ -49,7 +49,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
     """Draw one row per range. If not all ranges fit, start at the marked or the worst range."""
     if box.height < 4:
         return
-    state, marked = current_availability(scene, layout), highlighted_range(scene, layout)
+    state, marked = current_availability(scene, layout), highlighted_key_placement(scene, layout)
     count, rows, terms = len(layout.ends), box.height - 3, layout.terms
     focus = (
         marked.range if marked is not None else state.live.index(min(state.live)) if count else 0

@@ -50,7 +50,7 @@ def find_recovery(
     return None
 
 
-def merge_stages(
+def merge_in_recovery_stages(
     stages: list[IncidentStage], recovery: NodeRecovery
 ) -> list[IncidentStage | RecoveryStage]:
     """Merge the stages of an incident with the stages that were measured on an external system.
@@ -83,7 +83,7 @@ def stage_state_symbol(scene: Scene, stage: RecoveryStage) -> str:
     return {"done": glyphs.yes, "running": glyphs.here, "manual": "!", "waiting": ""}[stage.state]
 
 
-def paint_measured_recovery(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
+def paint_external_recovery(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
     """Draw the recovery stages that were measured on an external system.
 
     If the node ran named processes, also show where those processes restarted.

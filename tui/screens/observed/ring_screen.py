@@ -12,7 +12,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import (
     current_availability,
-    highlighted_range,
+    highlighted_key_placement,
     netsplit_side_label,
     paint_named_ring,
     range_label,
@@ -27,7 +27,6 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import (
     NOT_INSPECTED,
     RingAvailability,
-    agreement_text,
     format_count,
     format_position,
     format_range,
@@ -35,6 +34,7 @@ from tui.status.state.observed import (
     out_of_service_nodes,
     percent,
     plural,
+    ring_agreement_text,
     ring_name,
 )
 from tui.view.format import capitalized, counted, joined
@@ -58,7 +58,7 @@ _LIST_ROWS: Final = 6
 
 
 def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> None:
-    owner_rows = len(_nodes_in_or_reporting_ring(ring)) + 3
+    owner_rows = len(_ring_members_and_reporters(ring)) + 3
     top, owners = body.split_bottom(min(owner_rows, max(6, body.height * 2 // 5)))
     if top.height < DRAWING_MIN[1] + 2:
         paint_owners_panel(frame, scene, body, ring)
@@ -85,7 +85,7 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     paint_ranges_panel(frame, scene, ranges, ring.layout)
 
 
-def _nodes_in_or_reporting_ring(ring: ObservedRing) -> list[NodeId]:
+def _ring_members_and_reporters(ring: ObservedRing) -> list[NodeId]:
     """Return the names of a ring's members and of the nodes that report on the ring.
 
     Nodes that own no ranges are included.
@@ -100,7 +100,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     Each row shows the exact share of the ring that the member owns, and how the member's view of
     the ring compares with the displayed layout.
     """
-    layout, everyone = ring.layout, _nodes_in_or_reporting_ring(ring)
+    layout, everyone = ring.layout, _ring_members_and_reporters(ring)
     rows = max(1, box.height - 3)
     names = names_around_selection(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
@@ -109,7 +109,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         box,
         "Ownership",
         subtitle=f"{format_count(layout.replicas, layout.terms.replica)} of each {layout.terms.range}",
-        status=[agreement_text(ring)],
+        status=[ring_agreement_text(ring)],
         status_role="good" if ring.all_nodes_agree else "warn",
         legend=[[(f"{hidden:,} more", "muted")]] if hidden else [],
     )
@@ -123,7 +123,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
         Column(f"state {netsplit_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
-        Column("its own ring", [_layout_agreement_cell(scene, ring, name) for name in names]),
+        Column("its own ring", [_ring_agreement_cell(scene, ring, name) for name in names]),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
         if name in scene.view.nodes:
@@ -145,7 +145,7 @@ def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability)
     return f"{state.glyph(scene.glyphs)} {state.label}", role
 
 
-def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> StyledSpan:
+def _ring_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> StyledSpan:
     """Describe how the ring layout that a node reports compares with the displayed layout."""
     if name in ring.missing_on:
         return f"no such {ring.layout.terms.ring}", "warn"
@@ -162,7 +162,7 @@ def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> St
 def _paint_ownership_strip(
     frame: Frame, scene: Scene, box: Box, layout: RingLayout, names: list[NodeId]
 ) -> None:
-    glyphs, marked = SETS[scene.glyphs], highlighted_range(scene, layout)
+    glyphs, marked = SETS[scene.glyphs], highlighted_key_placement(scene, layout)
     down = current_availability(scene, layout).down
     endings = ", from the start to the end of the ring", " of the ring", ""
     heading = first_fitting([f"owned parts{ending}" for ending in endings], box.width)
@@ -186,7 +186,7 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     offer = ["/ find a key", "/ key"] if function is not None and scene.takes_keys else []
     title = first_fitting([f"Where does a {terms.key} live?", "Key"], box.width - 4)
     inner = paint_panel(frame, box, title, status=offer)
-    marked = highlighted_range(scene, layout)
+    marked = highlighted_key_placement(scene, layout)
     key = scene.followed_key
     if marked is None and key and (problem := invalid_key_reason(scene.view, layout, key)):
         key = shorten(key, max(8, inner.width - 2))

@@ -36,7 +36,7 @@ def _number_cell(
     return ("", "") if value < 0 else (format_value(value), role if value else "faint")
 
 
-def _linked_node_names(scene: Scene) -> tuple[NodeId, ...]:
+def _nodes_with_traffic_links(scene: Scene) -> tuple[NodeId, ...]:
     names = {name for link in scene.view.observed.links for name in (link.source, link.target)}
     return tuple(sorted(names, key=natural_sort_key))
 
@@ -75,7 +75,9 @@ def paint_links_panel(
     )
     if not shown:
         return
-    labels = node_labels(_linked_node_names(scene), min(LABEL_WIDTH, max(6, inner.width // 4)))
+    labels = node_labels(
+        _nodes_with_traffic_links(scene), min(LABEL_WIDTH, max(6, inner.width // 4))
+    )
     x = paint_table(frame, inner, [
         Column("link", [(f"{labels[k.source]} → {labels[k.target]}", "title") for k in shown]),
         Column(hints, [(f"{k.hints:,}" if k.hints else "", "warn") for k in shown], True),
@@ -96,7 +98,7 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
 
     If there is enough room, also draw a matrix for each traffic metric.
     """
-    names, links = _linked_node_names(scene), scene.view.observed.links
+    names, links = _nodes_with_traffic_links(scene), scene.view.observed.links
     figures: list[tuple[str, Callable[[LinkTraffic], StyledSpan]]] = [
         (f"{_message_and_hint_unit_labels(scene)[0].capitalize()} per second", lambda k: _number_cell(k.messages_per_s, short_number, "accent")),
         ("Bytes per second", lambda k: _number_cell(k.bytes_per_s, format_bytes, "accent")),
@@ -123,7 +125,7 @@ def _paint_traffic_matrix(
     format_cell: Callable[[LinkTraffic], StyledSpan],
 ) -> None:
     inner = paint_panel(frame, box, title, subtitle="row to column")
-    names = _linked_node_names(scene)
+    names = _nodes_with_traffic_links(scene)
     step = inner.width // (len(names) + 1)
     labels = node_labels(names, step - 1)
     cells = {(link.source, link.target): format_cell(link) for link in scene.view.observed.links}

@@ -17,7 +17,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.claims import check_read_write_guarantees
 from tui.screens.panels.members_table import (
-    Members,
+    MemberRows,
     current_master_cell,
     hint_count,
     paint_history_column,
@@ -60,7 +60,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
         or ("a row is one node's view" if as_table and len(names) > 1 else ""),
         status=status,
         status_role=role,
-        legend=_write_checks_legend(scene, box.width),
+        legend=_write_guarantees_legend(scene, box.width),
     )
     if content.height < 1 or content.width < 12 or not names:
         return
@@ -72,7 +72,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
         _paint_unhealthy_list_and_node_grid(frame, members, content, names)
 
 
-def _panel_status_label(members: Members) -> StyledVariants:
+def _panel_status_label(members: MemberRows) -> StyledVariants:
     """Return the panel's status text in several lengths, and its colour role."""
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     if is_adapter_detached(members.scene.view):
@@ -93,7 +93,7 @@ def _panel_status_label(members: Members) -> StyledVariants:
     return (f"{mark} {alive:,} of {len(states):,} alive", f"{alive:,}/{len(states):,} alive"), role
 
 
-def _write_checks_legend(scene: Scene, width: int) -> list[StyledText]:
+def _write_guarantees_legend(scene: Scene, width: int) -> list[StyledText]:
     """Return the legend of the Membership panel, which shows whether each guarantee about client
     writes holds. Violated guarantees come first.
     """
@@ -109,7 +109,7 @@ def _write_checks_legend(scene: Scene, width: int) -> list[StyledText]:
 
 
 def _paint_name_and_state(
-    frame: Frame, members: Members, name: NodeId, x: int, y: int
+    frame: Frame, members: MemberRows, name: NodeId, x: int, y: int
 ) -> NextColumn:
     """Draw a node's name and state in the compact layout, which has no header, and return the next
     column.
@@ -122,7 +122,7 @@ def _paint_name_and_state(
     return frame.write_spans(x, y, state_label(members, name))
 
 
-def _peer_agreement_text(members: Members, name: NodeId) -> str:
+def _peer_agreement_text(members: MemberRows, name: NodeId) -> str:
     """Return a text such as "3 of 4 agree" for a node that is suspect or dead."""
     state = members.states[name]
     if state.word not in ("suspect", "dead", "removed") or members.membership.network_groups:
@@ -130,7 +130,7 @@ def _peer_agreement_text(members: Members, name: NodeId) -> str:
     return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
-def _node_status_note(members: Members, name: NodeId, width: int) -> StyledSpan:
+def _node_status_note(members: MemberRows, name: NodeId, width: int) -> StyledSpan:
     """Return a short note about a node, and the note's colour role. The note is shown when the row
     is too narrow for the node's history chart.
     """
@@ -147,7 +147,7 @@ def _node_status_note(members: Members, name: NodeId, width: int) -> StyledSpan:
     return "", ""
 
 
-def _master_or_replica_count_cell(members: Members, name: NodeId) -> StyledSpan:
+def _master_or_replica_count_cell(members: MemberRows, name: NodeId) -> StyledSpan:
     """Return the single value that a narrow row shows for a node, and its colour role."""
     view = members.scene.view
     if members.has_masters:
@@ -157,7 +157,7 @@ def _master_or_replica_count_cell(members: Members, name: NodeId) -> StyledSpan:
     return counted(members.replicas[name], "replica"), "muted"
 
 
-def _paint_node_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
+def _paint_node_rows(frame: Frame, members: MemberRows, box: Box, names: Sequence[NodeId]) -> None:
     rows = list(enumerate(names, box.y))
     x = max(_paint_name_and_state(frame, members, name, box.x, y) for y, name in rows) + 2
     figures = [_master_or_replica_count_cell(members, name) for name in names]
@@ -177,7 +177,7 @@ def _paint_node_rows(frame: Frame, members: Members, box: Box, names: Sequence[N
 
 
 def _paint_unhealthy_list_and_node_grid(
-    frame: Frame, members: Members, box: Box, names: Sequence[NodeId]
+    frame: Frame, members: MemberRows, box: Box, names: Sequence[NodeId]
 ) -> None:
     sides = members.membership.network_groups[: box.height // 2]
     for y, side in enumerate(sides, box.y):
@@ -205,7 +205,7 @@ def _paint_unhealthy_list_and_node_grid(
     )
 
 
-def _paint_node_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -> None:
+def _paint_node_grid(frame: Frame, members: MemberRows, box: Box, names: list[NodeId]) -> None:
     """Draw the nodes in a grid. If they don't all fit, the last row shows how many are omitted."""
     if not names or box.height < 1:
         return
@@ -228,7 +228,7 @@ def _paint_node_grid(frame: Frame, members: Members, box: Box, names: list[NodeI
         frame.add_hitbox(x, y, end - x, 1, name)
 
 
-def _paint_omitted_count(frame: Frame, members: Members, box: Box, omitted: set[NodeId]) -> None:
+def _paint_omitted_count(frame: Frame, members: MemberRows, box: Box, omitted: set[NodeId]) -> None:
     unhealthy = sum(not members.states[name].healthy for name in omitted)
     count = counted(len(omitted), "more node")
     detail = f"{unhealthy:,} not alive" if unhealthy else "all alive"

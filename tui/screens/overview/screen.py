@@ -69,7 +69,7 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
         ring, body = body.split_left(ring_width)
         panels.append((paint_cluster_panel, ring))
-    return panels + _arrange_column(scene, body)
+    return panels + _stack_panels_in_column(scene, body)
 
 
 def _arrange_without_ring_diagram(scene: Scene, body: Box) -> list[PlacedPanel]:
@@ -90,7 +90,7 @@ def _arrange_without_ring_diagram(scene: Scene, body: Box) -> list[PlacedPanel]:
     return [*panels, (paint_events_panel, events)] if events.height else panels
 
 
-def _arrange_column(scene: Scene, column: Box) -> list[PlacedPanel]:
+def _stack_panels_in_column(scene: Scene, column: Box) -> list[PlacedPanel]:
     if column.height < _MEMBERSHIP_MIN_ROWS + _MESSAGES_MIN_ROWS:
         return [(paint_membership_panel, column)]
     roomy = column.height >= _MEMBERSHIP_MIN_ROWS + 1 + _MESSAGES_ROOMY_ROWS + _EVENTS_ROWS

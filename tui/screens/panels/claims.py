@@ -9,18 +9,18 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.analysis.masters import dual_master_us, terms_with_several_masters
+from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.config import SECOND
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
-from tui.status.health.incidents import loss_check_preceded_recovery
+from tui.status.health.incidents import write_audit_ran_before_recovery
 from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import (
-    common_ring,
-    partitions_by_replica_count,
+    live_replica_histogram,
+    most_common_ring,
     replicas_per_member,
 )
 from tui.status.state.masters import architecture_of, leaders
@@ -100,7 +100,10 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
     figure = f"{load.unreadable:,} missing {figure}"
     return GuaranteeResult(
-        "open" if loss_check_preceded_recovery(scene.view) else "no", NO_WRITE_LOST, figure, brief
+        "open" if write_audit_ran_before_recovery(scene.view) else "no",
+        NO_WRITE_LOST,
+        figure,
+        brief,
     )
 
 
@@ -168,7 +171,7 @@ def _check_single_master(scene: Scene) -> GuaranteeResult | None:
         figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
         brief = figure if shared else f"one master per term ({terms})"
         return GuaranteeResult("no" if shared else "yes", "No term has two masters", figure, brief)
-    overlap = dual_master_us(periods, scene.now)
+    overlap = split_brain_duration_us(periods, scene.now)
     figure = f"two masters for {duration(overlap)}" if overlap else f"{terms} checked"
     brief = figure if overlap else f"one master at a time ({terms})"
     return GuaranteeResult("no" if overlap else "yes", "One master at a time", figure, brief)
@@ -203,14 +206,14 @@ def _check_membership_agreement(scene: Scene) -> GuaranteeResult | None:
         sizes = f": {' | '.join(str(len(side)) for side in sides)}" if len(sides) <= 4 else ""
         figure = f"split, {len(sides)} sides{sizes}"
         return GuaranteeResult("no", text, figure, figure)
-    agreeing = live if membership.all_agree else min(membership.agreeing_count, live)
+    agreeing = live if membership.all_agree else min(membership.agreeing_node_count, live)
     figure = f"{agreeing} of {live} views agree"
     return GuaranteeResult("yes" if membership.all_agree else "open", text, figure, figure)
 
 
 def _check_quorum(scene: Scene) -> GuaranteeResult | None:
     membership = member_agreement(scene.view, scene.now)
-    counts = partitions_by_replica_count(scene.view.nodes, membership, scene.now)
+    counts = live_replica_histogram(scene.view.nodes, membership, scene.now)
     quorum = max((n.read_quorum for n in scene.view.nodes.values()), default=0)
     if not counts or not quorum or len(counts) <= quorum:
         return None
@@ -228,7 +231,7 @@ def _check_quorum(scene: Scene) -> GuaranteeResult | None:
 
 
 def _check_load_balance(scene: Scene) -> GuaranteeResult | None:
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     config = reported_config(scene)
     if ring is None or config is None or len(ring.members) <= ring.replicas:
         return None

@@ -26,20 +26,20 @@ from tui.draw.frame import CellStyle, ColourRole, Frame, StyledText, StyledVaria
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel, paste_with_click_targets
-from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, segment_label_boxes
+from tui.draw.ring_band import Arc, RingSegment, Weight, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.followed import replayed_trace_and_step, shown_arrows
+from tui.screens.panels.followed import playing_trace_and_rows_played, visible_message_arrows
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
-    down_replica_by_fallback,
+    down_owner_by_fallback_node,
     has_masters,
     highlighted_key_location,
     master_role_name,
     node_initials,
-    replicas_across_netsplit,
+    owners_on_other_netsplit_sides,
     ring_state,
     short_node_labels,
     shorten,
@@ -51,9 +51,9 @@ from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of, leaders, master_status_of
 from tui.status.state.placement import (
     Health,
-    Location,
+    PartitionLocation,
+    RingDiff,
     RingHealth,
-    RingMove,
     format_slot_range,
     locate_key,
     master_ranges,
@@ -61,7 +61,7 @@ from tui.status.state.placement import (
     recent_ring_change,
     ring_health,
 )
-from tui.status.state.sides import network_sides, one_way_cuts
+from tui.status.state.sides import links_cut_one_way, network_sides
 from tui.status.state.system import engine_info
 from tui.view.format import (
     counted,
@@ -124,9 +124,9 @@ class ClusterSummary(NamedTuple):
     status_role: str
     arcs: tuple[Arc, ...] = ()
     entries: tuple[LegendEntry, ...] = ()
-    segments: tuple[Segment, ...] = ()
+    segments: tuple[RingSegment, ...] = ()
     shares: tuple[tuple[NodeId, str], ...] = ()
-    move: RingMove | None = None
+    move: RingDiff | None = None
     """The recent change of the ring that is highlighted."""
     marks_legend: StyledText | None = None
     """The legend entry that explains the marks of the segments."""
@@ -138,13 +138,15 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     """
     summary, location = summarise_cluster(scene), highlighted_key_location(scene)
     entries = diagram_legend(scene, summary, location, box)
-    arrows = tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
-    story = scene.story_selection.pictured or replayed_trace_and_step(scene)[0]
+    arrows = tuple(
+        Arrow(a.source, a.target, a.label, a.role, a.lost) for a in visible_message_arrows(scene)
+    )
+    story = scene.story_selection.pictured or playing_trace_and_rows_played(scene)[0]
     if location and story and story.key not in ("", truncate_key(location.key)):
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
-    if cuts := one_way_cuts(scene.view):
+    if cuts := links_cut_one_way(scene.view):
         # The direction of the cut matters more than the messages that are replayed.
         arrows = tuple(Arrow(*link, "cut", "bad", lost=True) for link in cuts[:_ARROWS_MAX])
         entries.insert(0, [(one_way_cuts_text(cuts), "bad")])
@@ -179,7 +181,7 @@ def paint_cluster_diagram(
     scene: Scene,
     box: Box,
     summary: ClusterSummary,
-    key_location: Location | None,
+    key_location: PartitionLocation | None,
     *,
     arrows: tuple[Arrow, ...] = (),
     number_replicas: bool = False,
@@ -236,11 +238,11 @@ def summarise_cluster(scene: Scene) -> ClusterSummary:
     )
     is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
     if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
-        return _restyle_for_startup(scene, summary, health)
+        return _mark_startup_partitions_pending(scene, summary, health)
     return summary
 
 
-def _restyle_for_startup(
+def _mark_startup_partitions_pending(
     scene: Scene, summary: ClusterSummary, health: RingHealth
 ) -> ClusterSummary:
     """Show the partitions that a new cluster hasn't set up yet as pending instead of as failed."""
@@ -252,12 +254,12 @@ def _restyle_for_startup(
 
 
 def _summarise_ring(
-    scene: Scene, ring: RingTable, health: RingHealth, move: RingMove | None
+    scene: Scene, ring: RingTable, health: RingHealth, move: RingDiff | None
 ) -> ClusterSummary:
     by_node = ring_state(scene).owned
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = needs_monochrome(scene)
-    arcs, lit = arcs_and_is_highlighted(health.partitions, owned, shaped)
+    arcs, lit = ring_arcs_and_has_highlight(health.partitions, owned, shaped)
     entries = health_legend_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status_label(scene, ring, health)
     shares = {
@@ -267,7 +269,7 @@ def _summarise_ring(
         for name, own in by_node.items()
     }
     if move is not None:
-        arcs, _ = arcs_and_is_highlighted(health.partitions, move.partitions, shaped, "accent")
+        arcs, _ = ring_arcs_and_has_highlight(health.partitions, move.partitions, shaped, "accent")
         shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
         total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
         moved = f"{total} replicas moved", f"moved ({total} replicas)"
@@ -295,7 +297,7 @@ def _summarise_ring(
     else:
         partitions = counted(ring.partitions, "partition")
         subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
-    segments, note = segments_and_legend(ring, scene.selected, move)
+    segments, note = ring_segments_and_legend(ring, scene.selected, move)
     return ClusterSummary(
         "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
     )
@@ -305,21 +307,21 @@ def needs_monochrome(scene: Scene) -> bool:
     return not scene.colour or scene.glyphs == "ascii"
 
 
-def segments_and_legend(
-    ring: RingTable, selected: NodeId | None, move: RingMove | None
-) -> tuple[tuple[Segment, ...], StyledText | None]:
+def ring_segments_and_legend(
+    ring: RingTable, selected: NodeId | None, move: RingDiff | None
+) -> tuple[tuple[RingSegment, ...], StyledText | None]:
     """Return the segments of the band, and the legend entry for their marks. Each partition is a
     segment with the mark of its first replica. With masters, each master's range is a segment.
     """
     if ring.led:
         ranges = master_ranges(ring)
         starts = [each.start for each in ranges] if len(ranges) <= _RANGES_MAX else []
-        return tuple(Segment(start / ring.partitions) for start in starts), None
-    marks, segments = node_initials(ring.members), list[Segment]()
+        return tuple(RingSegment(start / ring.partitions) for start in starts), None
+    marks, segments = node_initials(ring.members), list[RingSegment]()
     note: StyledText | None = None
     for partition, owners in enumerate(ring.owners):
         first = ring.members[owners[0]]
-        segment = Segment(partition / ring.partitions, marks.get(first, ""))
+        segment = RingSegment(partition / ring.partitions, marks.get(first, ""))
         if move is not None and partition in move.new_first:
             segment = segment._replace(ink=INVERTED)
             note = [(segment.mark, INVERTED.fg), (" = new first replica", "muted")]
@@ -355,7 +357,7 @@ def _partition_arc(
     return Arc(role, "line" if monochrome and health < Health.CRITICAL else "half", health)
 
 
-def arcs_and_is_highlighted(
+def ring_arcs_and_has_highlight(
     partitions: tuple[Health, ...],
     to_highlight: frozenset[int] | None,
     monochrome: bool,
@@ -478,7 +480,7 @@ def ring_disagreement_legend(scene: Scene) -> list[StyledText]:
 
 
 def diagram_legend(
-    scene: Scene, summary: ClusterSummary, key_location: Location | None, box: Box
+    scene: Scene, summary: ClusterSummary, key_location: PartitionLocation | None, box: Box
 ) -> list[StyledText]:
     """Return the entries for the bottom border of the panel in `box`, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
@@ -512,7 +514,7 @@ def owner_labels_legend(summary: ClusterSummary, picture: Box) -> list[StyledTex
     return [summary.marks_legend] if shown and summary.marks_legend else []
 
 
-def _key_marker(ring: RingTable, location: Location, box: Box) -> RingMarker:
+def _key_marker(ring: RingTable, location: PartitionLocation, box: Box) -> RingMarker:
     turn = (location.partition + 0.5) / ring.partitions
     place = f"partition {location.partition}"
     if ring.slots:
@@ -568,7 +570,7 @@ def nodes_by_netsplit_side(state: RingState) -> list[list[NodeId]]:
 
 
 def _badges_by_node(
-    scene: Scene, state: RingState, location: Location | None, *, number_replicas: bool
+    scene: Scene, state: RingState, location: PartitionLocation | None, *, number_replicas: bool
 ) -> dict[NodeId, tuple[NodeBadge, ...]]:
     """Return the labels to draw on the nodes in the cluster picture.
 
@@ -584,7 +586,7 @@ def _badges_by_node(
             texts = (ordinal,) if ranked else _key_abbreviations(location.key)
             if state.conditions[name] != "down":
                 tags[name] = (NodeBadge(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
-        for name in replicas_across_netsplit(state, location) if location.key else ():
+        for name in owners_on_other_netsplit_sides(state, location) if location.key else ():
             tags[name] = (NodeBadge(KEY_MARK, _key_abbreviations(location.key), "accent"),)
     if state.membership.network_groups:
         for name in state.membership.observers:
@@ -592,7 +594,7 @@ def _badges_by_node(
                 texts = (counted(count, "hint"), short_number(count))
                 tags[name] = (*tags.get(name, ()), NodeBadge(HINT_MARK, texts, "warn"))
     elif location is not None:
-        for name, replica in down_replica_by_fallback(state, location).items():
+        for name, replica in down_owner_by_fallback_node(state, location).items():
             if any(hints.target == replica and hints.count for hints in nodes[name].hints):
                 tags[name] = (NodeBadge(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
     return tags
@@ -610,7 +612,7 @@ def node_boxes(
     scene: Scene,
     state: RingState,
     labels: dict[str, str],
-    key_location: Location | None,
+    key_location: PartitionLocation | None,
     *,
     number_replicas: bool,
 ) -> dict[NodeId, NodeBox]:

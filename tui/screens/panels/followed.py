@@ -46,7 +46,7 @@ def highlighted_key(scene: Scene) -> str:
     return story.key if story is not None else ""
 
 
-def replayed_trace_and_step(scene: Scene) -> tuple[CausalTrace | None, int]:
+def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int]:
     """Return the trace that is being replayed, and how many of its rows have been shown so far."""
     kept = retained_traces(scene)
     if kept.playing is None:
@@ -66,7 +66,7 @@ def find_stale_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     return None
 
 
-def shown_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
+def visible_message_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
     """Return the message arrows to draw in the cluster picture.
 
     The arrows are the requests that the replay of a trace has shown so far, with at most one per
@@ -79,7 +79,7 @@ def shown_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
             return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
     else:
-        story, played = replayed_trace_and_step(scene)
+        story, played = playing_trace_and_rows_played(scene)
     if story is None:
         return ()
     requests: dict[frozenset[NodeId], SequenceRow] = {}

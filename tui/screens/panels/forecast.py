@@ -19,11 +19,20 @@ from tui.draw.panel import TextVariants
 from tui.scene import Scene
 from tui.screens.panels.event_list import can_user_inject_faults
 from tui.status.health.findings import assess_health
-from tui.status.state.agreement import Agreement, is_live, member_agreement
-from tui.status.state.coverage import common_ring, failed_nodes, refuses_writes, ring_of_split_side
+from tui.status.state.agreement import MemberViews, is_live, member_agreement
+from tui.status.state.coverage import (
+    failed_nodes,
+    most_common_ring,
+    refuses_writes,
+    ring_of_split_side,
+)
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import owned_partitions, partitions_by_node, stranded_partitions
-from tui.status.state.sides import one_way_cuts
+from tui.status.state.placement import (
+    owned_partitions,
+    partitions_by_node,
+    partitions_only_on_failed_nodes,
+)
+from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
@@ -58,7 +67,7 @@ _UNSCHEDULED_US: Final = 10**12
 """Offset that sorts events without a time after all others."""
 
 
-class Forecast(Struct, frozen=True):
+class EventForecast(Struct, frozen=True):
     """An event that will happen unless something changes."""
 
     when: str
@@ -85,9 +94,9 @@ class Forecast(Struct, frozen=True):
         return f"{self.when}: {self.what}"
 
 
-TimedForecast = tuple[int, Forecast]
+TimedForecast = tuple[int, EventForecast]
 """A forecast, preceded by the time by which it is sorted."""
-_FORECASTS: Final[IdentityCache[list[Forecast]]] = IdentityCache(2)
+_FORECASTS: Final[IdentityCache[list[EventForecast]]] = IdentityCache(2)
 
 
 class _PendingRemoval(NamedTuple):
@@ -100,13 +109,13 @@ class _PendingRemoval(NamedTuple):
     """Number of the node's replicas that other nodes take over."""
 
 
-def upcoming_events(scene: Scene) -> list[Forecast]:
+def upcoming_events(scene: Scene) -> list[EventForecast]:
     """Return the expected events, soonest first. Events without a time come last."""
     key = scene.now, scene.can_inject_faults, scene.takes_keys
     return list(_FORECASTS.get(scene.view, key, lambda: _compute_forecasts(scene)))
 
 
-def _compute_forecasts(scene: Scene) -> list[Forecast]:
+def _compute_forecasts(scene: Scene) -> list[EventForecast]:
     view, now, later = scene.view, scene.now, scene.now + _UNSCHEDULED_US
     membership = member_agreement(view, now)
     due = [
@@ -118,14 +127,15 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
     if engine_info(view) is not None:
         repairs = repair_conditions_and_actions(view, is_split=bool(membership.sides))
         due += [
-            (at, Forecast(*item, short=_SEE_DIAGNOSIS)) for at, item in enumerate(repairs, later)
+            (at, EventForecast(*item, short=_SEE_DIAGNOSIS))
+            for at, item in enumerate(repairs, later)
         ]
     elif membership.sides and architecture_of(view) == "masterless":
         both = "both" if len(membership.sides) == 2 else "all"
         condition = (
             SAME_SECRET if assess_health(view, now).find_alarm("secrets-differ") else RECONNECTED
         )
-        due.append((later, Forecast(condition, f"{both} sides exchange their writes")))
+        due.append((later, EventForecast(condition, f"{both} sides exchange their writes")))
     filling: dict[tuple[str, bool], list[NodeView]] = {}
     """The nodes that are receiving partitions, by what they wait for and whether their disks reject
     writes.
@@ -141,7 +151,11 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
         event = f"{with_verb(names, 'copies', 'copy')} {count}"
         if reason and not refused:
             event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {count}"
-        due.append((later, Forecast(WRITABLE, event)) if refused else (now, Forecast("now", event)))
+        due.append(
+            (later, EventForecast(WRITABLE, event))
+            if refused
+            else (now, EventForecast("now", event))
+        )
     due += _hint_delivery_forecasts(scene, membership)
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
 
@@ -162,7 +176,7 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     when, due = UNTIL_STOPPED[scene.can_inject_faults], list[TimedForecast]()
     for command, effect in effects.items():
         hint = f" ({command} nothing stops it)" if can_user_inject_faults(scene) else ""
-        due.append((0, Forecast(when, f"{effect} on purpose{hint}", short=effect)))
+        due.append((0, EventForecast(when, f"{effect} on purpose{hint}", short=effect)))
     return due
 
 
@@ -178,11 +192,11 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     if traits_of(view.nodes).fixed_owners:
         return []
     start = {name: finding.code for finding in view.adapter_findings for name in finding.must_start}
-    table = common_ring(view.nodes, now)
+    table = most_common_ring(view.nodes, now)
     result = "its slots are served again, from" if table and table.slots else "it rejoins with"
     outcome = f"{result} the data on its disk"
     due = [
-        (now + _UNSCHEDULED_US, Forecast(f"once {name} is back", _BACK.get(code, outcome)))
+        (now + _UNSCHEDULED_US, EventForecast(f"once {name} is back", _BACK.get(code, outcome)))
         for name, code in sorted(start.items())
         if not any(
             finding.outlook and name in finding.must_start for finding in view.adapter_findings
@@ -192,10 +206,10 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
         promoted = incident.stage("promoted")
         is_electing = not incident.ended and promoted.began and promoted.open
         if is_electing and incident.subject not in start:
-            due.append((now, Forecast("now", f"a replica of {incident.subject} is elected")))
+            due.append((now, EventForecast("now", f"a replica of {incident.subject} is elected")))
     refused = {n for t in view.adapter_findings if t.code == "queries-refused" for n in t.nodes}
     due += [
-        (now, Forecast("once detected", f"a replica of {name} is elected"))
+        (now, EventForecast("once detected", f"a replica of {name} is elected"))
         for name, node in view.nodes.items()
         if name in refused.difference(start)
         and node.process == "gone"
@@ -204,7 +218,9 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     return due
 
 
-def _state_by_observer(scene: Scene, membership: Agreement, member: NodeId) -> dict[NodeId, Belief]:
+def _state_by_observer(
+    scene: Scene, membership: MemberViews, member: NodeId
+) -> dict[NodeId, Belief]:
     """Return the membership state that each live node reports for the node `member`.
 
     If that node is actually running, only reports that it is suspect or dead are returned, and only
@@ -214,7 +230,7 @@ def _state_by_observer(scene: Scene, membership: Agreement, member: NodeId) -> d
     return {n: belief for n in observers if (belief := scene.view.nodes[n].beliefs.get(member))}
 
 
-def _netsplit_side_of(membership: Agreement, nodes: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
+def _netsplit_side_of(membership: MemberViews, nodes: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
     """Return the nodes to which a suspicion will spread.
 
     In a network split, this is the whole side that contains `nodes`, the nodes that already
@@ -223,7 +239,7 @@ def _netsplit_side_of(membership: Agreement, nodes: tuple[NodeId, ...]) -> tuple
     return next((side for side in membership.network_groups if {*nodes} <= {*side}), nodes)
 
 
-def _declared_dead_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
+def _declared_dead_forecasts(scene: Scene, membership: MemberViews) -> list[TimedForecast]:
     """Forecast when each suspected node will be declared dead. If the node is still running, also
     name the nodes that will declare it dead.
     """
@@ -251,7 +267,7 @@ def _declared_dead_forecasts(scene: Scene, membership: Agreement) -> list[TimedF
     return due
 
 
-def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
+def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[TimedForecast]:
     """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
     all nodes of the other side together.
     """
@@ -278,14 +294,14 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[TimedFo
         leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
     due = [_removal_forecast(scene, group, each) for group, each in leaving.items()]
     if half_gone and not membership.network_groups:
-        ring = common_ring(scene.view.nodes, scene.now)
+        ring = most_common_ring(scene.view.nodes, scene.now)
         has_spare = ring is not None and len(ring.members) > ring.replicas
         event = "the missing replicas are rebuilt" if has_spare else "dead nodes can leave the ring"
-        due.append((scene.now + _UNSCHEDULED_US, Forecast(MOST_BACK, event)))
+        due.append((scene.now + _UNSCHEDULED_US, EventForecast(MOST_BACK, event)))
     return due
 
 
-def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> bool:
+def _sees_majority(scene: Scene, membership: MemberViews, observer: NodeId) -> bool:
     """Return whether a node sees a majority of the cluster, which it needs to remove other nodes
     from its ring. The rule matches that in `cluster.membership.membership`.
     """
@@ -297,11 +313,11 @@ def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> boo
     return not members or 2 * len(here) > len(members)
 
 
-def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
+def _hint_delivery_forecasts(scene: Scene, membership: MemberViews) -> list[TimedForecast]:
     """Forecast when the stored hints will be delivered to their target nodes."""
     waiting, across = Counter[NodeId](), Counter[NodeId]()
     sides = membership.network_groups
-    cuts = [{*link} for link in one_way_cuts(scene.view)]  # A delivery needs both directions.
+    cuts = [{*link} for link in links_cut_one_way(scene.view)]  # A delivery needs both directions.
     for node in scene.view.nodes.values():
         if not is_live(node, scene.now):
             continue
@@ -318,7 +334,7 @@ def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[TimedF
         elif _can_receive_hints(scene, membership, name):
             full = refuses_writes(scene.view.nodes[name], scene.now)
             (refused if full else deliverable)[name] = waiting.pop(name)
-    due = [_hint_destination_forecast(scene, target, count) for target, count in waiting.items()]
+    due = [_hint_handoff_forecast(scene, target, count) for target, count in waiting.items()]
     for at, when, counts in (
         (scene.now, "now", deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
@@ -326,11 +342,13 @@ def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[TimedF
     ):
         if counts:
             subject = with_verb(sorted(counts, key=natural_sort_key), "receives", "receive")
-            due.append((at, Forecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}")))
+            due.append(
+                (at, EventForecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}"))
+            )
     return due
 
 
-def _can_receive_hints(scene: Scene, membership: Agreement, name: NodeId) -> bool:
+def _can_receive_hints(scene: Scene, membership: MemberViews, name: NodeId) -> bool:
     """Return whether a node is alive and can therefore receive the hints that other nodes have
     stored for it.
     """
@@ -339,17 +357,17 @@ def _can_receive_hints(scene: Scene, membership: Agreement, name: NodeId) -> boo
     return node is not None and is_live(node, scene.now) and alive
 
 
-def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -> Forecast:
+def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -> EventForecast:
     if deadline_us <= now:
-        return Forecast("any moment now", event, 0.0)
-    return Forecast(
+        return EventForecast("any moment now", event, 0.0)
+    return EventForecast(
         f"in {duration(deadline_us - now)}",
         event,
         min(1.0, (deadline_us - now) / max(1, deadline_us - start_us)),
     )
 
 
-def _hint_destination_forecast(scene: Scene, target: NodeId, hint_count: int) -> TimedForecast:
+def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> TimedForecast:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
     now, node = scene.now, scene.view.nodes.get(target)
     hints = counted(hint_count, "hint")
@@ -358,9 +376,9 @@ def _hint_destination_forecast(scene: Scene, target: NodeId, hint_count: int) ->
         MemberState.LEFT,
     ):
         verb = "goes" if hint_count == 1 else "go"
-        return now, Forecast("now", f"{hints} for {target} {verb} to the new replicas")
+        return now, EventForecast("now", f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
-    return now + _UNSCHEDULED_US, Forecast(
+    return now + _UNSCHEDULED_US, EventForecast(
         f"once {target} is back", f"it receives {hints}", user=user
     )
 
@@ -374,7 +392,7 @@ def _count_replicas_to_rebuild(
     if fewer nodes than the replication factor remain.
     """
     ring, membership = (
-        common_ring(scene.view.nodes, scene.now),
+        most_common_ring(scene.view.nodes, scene.now),
         member_agreement(scene.view, scene.now),
     )
     sides = membership.network_groups
@@ -407,7 +425,9 @@ def _count_unrecoverable_partitions(
     unreachable = {*removed_nodes, *paused, *failed_nodes(view, membership)}
     sources = surviving_side if membership.network_groups else owned.keys() - unreachable
     partitions = {p for name in removed_nodes for p in owned.get(name, ())}
-    stranded = {p for each in stranded_partitions(view, membership).values() for p in each}
+    stranded = {
+        p for each in partitions_only_on_failed_nodes(view, membership).values() for p in each
+    }
     return len(partitions.difference(*(owned[n] - stranded for n in sources if n in owned)))
 
 
@@ -431,7 +451,7 @@ def _removal_forecast(
             event = f"{joined(node_group)} take over the {replicas} of {joined(names)}"
             short = f"the majority side takes over {replicas}"
     elif count:
-        ring = common_ring(scene.view.nodes, scene.now)
+        ring = most_common_ring(scene.view.nodes, scene.now)
         members, known = ring.members if ring is not None else (), scene.view.nodes
         live = [
             n for n in members if n not in names and n in known and is_live(known[n], scene.now)

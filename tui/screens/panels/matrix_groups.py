@@ -16,7 +16,7 @@ from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.parts import state_glyph
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.view.format import age, counted, join_spaced
 from tui.view.text_width import text_width
 
@@ -53,7 +53,7 @@ def _chunk_node_names(names: list[NodeId], groups_max: int) -> tuple[tuple[NodeI
     return tuple(tuple(names[i : i + size]) for i in range(0, len(names), size))
 
 
-def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agreement) -> None:
+def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: MemberViews) -> None:
     """Draw the membership matrix of a large cluster, in which several nodes share each row and
     column.
     """
@@ -139,7 +139,7 @@ def _worst_state(
     return next((state for state in _WORST_FIRST if state in states), MemberState.ALIVE)
 
 
-def summarize_unhealthy_nodes(membership: Agreement, width: int) -> StyledText:
+def summarize_unhealthy_nodes(membership: MemberViews, width: int) -> StyledText:
     """List the nodes that the majority doesn't consider alive."""
     by_state: dict[str, list[NodeId]] = {}
     for name, subject in membership.subjects.items():

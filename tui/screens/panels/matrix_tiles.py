@@ -13,10 +13,10 @@ from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
-from tui.status.state.agreement import Agreement, disagrees_with_majority, member_agreement
+from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
-from tui.status.state.member_views import alive_votes_and_peer_count, count_matching_views
+from tui.status.state.member_views import agreeing_peer_counts, alive_votes_and_peer_count
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
 from tui.view.model import NodeView
@@ -77,7 +77,7 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the matrix. If a tile for each pair of nodes doesn't fit, neighbouring nodes share cells."""
     membership = member_agreement(scene.view, scene.now)
     grid = _fit_matrix_geometry(scene, box.inset(2, 1))
-    status, role = _view_agreement_label(scene, membership)
+    status, role = _membership_agreement_label(scene, membership)
     inner = paint_panel(
         frame,
         box,
@@ -122,21 +122,21 @@ def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
     )
 
 
-def _view_agreement_label(scene: Scene, membership: Agreement) -> StyledVariants:
+def _membership_agreement_label(scene: Scene, membership: MemberViews) -> StyledVariants:
     if membership.sides:
         sides = " | ".join(join_spaced(side, 4) for side in membership.sides)
         return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
     count = len(membership.observers)
     if count < 2:
         return (["only one view"], "muted") if count else (["no node reports"], "warn")
-    largest = 1 + max(count_matching_views(scene.view, membership).values())
+    largest = 1 + max(agreeing_peer_counts(scene.view, membership).values())
     if largest == count:
         return [f"{SETS[scene.glyphs].yes} all {count} views agree"], "good"
     return [f"{largest} of {count} views agree" if largest > 1 else "all views differ"], "warn"
 
 
 def _matrix_legend(
-    scene: Scene, membership: Agreement, *, one_tile_per_node: bool
+    scene: Scene, membership: MemberViews, *, one_tile_per_node: bool
 ) -> list[StyledText]:
     """Return the legend of the membership matrix. The legend always explains the system's
     main states. Other symbols are explained only if they appear.
@@ -153,7 +153,7 @@ def _matrix_legend(
     if any(
         s.dissent
         for name in membership.observers
-        for s in membership.opinions_on_side_of(name).values()
+        for s in membership.opinions_on_netsplit_side_of(name).values()
     ):
         reference = "its side" if membership.network_groups else "majority"
         entries.append((glyphs.differs, "warn", f"differs from {reference}"))
@@ -212,7 +212,7 @@ def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, 
         _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
     others = len(membership.observers) - 1
     if reporting and others:
-        matching = count_matching_views(scene.view, membership)[node.name]
+        matching = agreeing_peer_counts(scene.view, membership)[node.name]
         text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
         frame.text_right(grid.right, middle, text, "" if matching == others else "warn")
     elif reporting:
@@ -225,7 +225,7 @@ def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, 
 
 
 def _peer_state_tile(
-    scene: Scene, observer: NodeView, peer: NodeId, membership: Agreement
+    scene: Scene, observer: NodeView, peer: NodeId, membership: MemberViews
 ) -> _Tile:
     glyphs = SETS[scene.glyphs]
     if peer == observer.name:
@@ -233,7 +233,9 @@ def _peer_state_tile(
     if observer.name not in membership.observers:
         symbol = glyphs.left if has_left(observer, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
-    odd = disagrees_with_majority(observer, membership.opinions_on_side_of(observer.name)[peer])
+    odd = disagrees_with_majority(
+        observer, membership.opinions_on_netsplit_side_of(observer.name)[peer]
+    )
     belief = observer.beliefs.get(peer)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
@@ -272,7 +274,7 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
         frame.text(x - 1, middle, SETS[scene.glyphs].differs, "warn", bold=True)
 
 
-def _paint_alive_counts(frame: Frame, scene: Scene, grid: _Grid, membership: Agreement) -> None:
+def _paint_alive_counts(frame: Frame, scene: Scene, grid: _Grid, membership: MemberViews) -> None:
     """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
     the column's node alive. The row is omitted if the numbers don't fit.
     """

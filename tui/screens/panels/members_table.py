@@ -37,11 +37,11 @@ from tui.screens.panels.parts import paint_master_symbol, state_glyph
 from tui.screens.panels.ring_state import ring_state
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import master_label_of
-from tui.status.state.agreement import Agreement, is_live, is_node_monitored, member_agreement
+from tui.status.state.agreement import MemberViews, is_live, is_node_monitored, member_agreement
 from tui.status.state.coverage import (
     NodeState,
-    common_ring,
     has_left,
+    most_common_ring,
     state_of,
 )
 from tui.status.state.masters import architecture_of
@@ -71,11 +71,11 @@ _ELECTED: Final = ("single", "failover", "majority")
 """Architectures in which one node at a time should be the master of all keys."""
 
 
-class Members(NamedTuple):
+class MemberRows(NamedTuple):
     """The values that all rows of the panel are computed from."""
 
     scene: Scene
-    membership: Agreement
+    membership: MemberViews
     states: dict[NodeId, NodeState]
     replicas: dict[NodeId, int]
     """The number of partition replicas per node. Empty if the cluster has no meaningful ring."""
@@ -85,10 +85,10 @@ class Members(NamedTuple):
     has_masters: bool
 
 
-def summarize_members(scene: Scene, name_width: int) -> Members:
+def summarize_members(scene: Scene, name_width: int) -> MemberRows:
     view, membership = scene.view, member_agreement(scene.view, scene.now)
     states = {name: state_of(node, membership, scene.now) for name, node in view.nodes.items()}
-    ring = common_ring(view.nodes, scene.now)
+    ring = most_common_ring(view.nodes, scene.now)
     partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
     short = abbreviate_names(view.nodes, name_width)
     labels = {name: short.get(name) or _truncate_start(name, name_width) for name in view.nodes}
@@ -98,7 +98,7 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
         node.rule.leads or node.rule.master for node in view.nodes.values()
     )
     longest = max(map(text_width, labels.values()), default=0)
-    return Members(scene, membership, states, replicas, labels, longest, has_masters)
+    return MemberRows(scene, membership, states, replicas, labels, longest, has_masters)
 
 
 def _truncate_start(name: str, width: int) -> str:
@@ -115,7 +115,7 @@ def current_master_cell(scene: Scene, node: NodeView) -> StyledSpan:
     return text, "crown" if node.rule.leads else "" if node.rule.master else "bad"
 
 
-def state_label(members: Members, name: NodeId) -> StyledText:
+def state_label(members: MemberRows, name: NodeId) -> StyledText:
     state = members.states[name]
     role = "muted" if state.healthy else state.theme_role
     return [(state.glyph(members.scene.glyphs), state.theme_role), (f" {state.label}", role)]
@@ -125,7 +125,7 @@ def hint_count(node: NodeView) -> int:
     return sum(depth.count for depth in node.hints)
 
 
-def paint_row_background(frame: Frame, members: Members, name: NodeId, row: Box) -> None:
+def paint_row_background(frame: Frame, members: MemberRows, name: NodeId, row: Box) -> None:
     """Tint the row of a failed or selected node, and make it a click target."""
     role = members.states[name].theme_role
     selected = name == members.scene.selected
@@ -140,7 +140,7 @@ def paint_row_background(frame: Frame, members: Members, name: NodeId, row: Box)
     frame.add_hitbox(*row, name)
 
 
-def paint_node_name(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> None:
+def paint_node_name(frame: Frame, members: MemberRows, name: NodeId, x: int, y: int) -> None:
     if name == members.scene.selected:
         frame.text(x - 1, y, SETS[members.scene.glyphs].here, "selection", bold=True)
         frame.text(x, y, members.labels[name], "badge", bg="selection", bold=True)
@@ -153,7 +153,7 @@ def paint_node_name(frame: Frame, members: Members, name: NodeId, x: int, y: int
 
 class _Column(NamedTuple):
     title: str
-    cell: Callable[[Members, NodeView], StyledText]
+    cell: Callable[[MemberRows, NodeView], StyledText]
     link: ScreenName | None = None
     align_right: bool = True
 
@@ -177,7 +177,7 @@ def _peer_column_headings(names: tuple[NodeId, ...], *, prefer_names: bool) -> t
 
 
 def _peer_states_cell(
-    headings: tuple[str, ...], indent: str, members: Members, node: NodeView
+    headings: tuple[str, ...], indent: str, members: MemberRows, node: NodeView
 ) -> StyledText:
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     marks: StyledText = [(indent, "")] if indent else []
@@ -195,7 +195,7 @@ def _peer_states_cell(
     return marks[:-1]
 
 
-def _seen_alive_by_cell(members: Members, node: NodeView) -> StyledText:
+def _seen_alive_by_cell(members: MemberRows, node: NodeView) -> StyledText:
     subject = members.membership.subjects[node.name]
     text = f"{subject.observers - subject.accusers} of {subject.observers}"
     if not subject.observers or has_left(node, members.membership):
@@ -203,17 +203,17 @@ def _seen_alive_by_cell(members: Members, node: NodeView) -> StyledText:
     return [(text, "suspect" if subject.accusers else "")]
 
 
-def _master_cell(members: Members, node: NodeView) -> StyledText:
+def _master_cell(members: MemberRows, node: NodeView) -> StyledText:
     return [current_master_cell(members.scene, node)]
 
 
-def _replica_count_cell(members: Members, node: NodeView) -> StyledText:
+def _replica_count_cell(members: MemberRows, node: NodeView) -> StyledText:
     state = members.states[node.name]
     return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.theme_role)]
 
 
 def _count_cell(
-    count_of: Callable[[NodeView], int], role: ColourRole, members: Members, node: NodeView
+    count_of: Callable[[NodeView], int], role: ColourRole, members: MemberRows, node: NodeView
 ) -> StyledText:
     """Format a count that a node reports. A count above zero gets the colour `role`."""
     if not is_live(node, members.scene.now):
@@ -222,7 +222,7 @@ def _count_cell(
     return [(f"{count:,}" if count < 100_000 else short_number(count), role if count else "faint")]
 
 
-def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
+def _last_heard_cell(members: MemberRows, node: NodeView) -> StyledText:
     view, now = members.scene.view, members.scene.now
     heard = [view.nodes[name].heard.get(node.name, 0) for name in members.membership.observers]
     last = node.reported_at if len(view.nodes) == 1 else max(heard, default=0)
@@ -231,13 +231,13 @@ def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
     return [(age(now - last) if last else "–", "warn" if late else "")]
 
 
-def _p99_latency_cell(members: Members, node: NodeView) -> StyledText:
+def _p99_latency_cell(members: MemberRows, node: NodeView) -> StyledText:
     samples = recent_samples(node, members.scene.now) if is_live(node, members.scene.now) else []
     slowest = max(map(worst_p99_us, samples), default=0)
     return [(short_number(slowest / 1000), "")] if slowest else [("–", "faint")]
 
 
-def _applicable_columns(members: Members, width: int) -> Iterator[_Column]:
+def _applicable_columns(members: MemberRows, width: int) -> Iterator[_Column]:
     """Yield the columns that apply to this cluster, the most important first."""
     view = members.scene.view
     count, kind = len(view.nodes), architecture_of(view)
@@ -272,7 +272,7 @@ def _width_of(text: StyledText) -> int:
     return sum(text_width(part) for part, _ in text)
 
 
-def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
+def paint_table(frame: Frame, members: MemberRows, box: Box, names: Sequence[NodeId]) -> None:
     """Draw a header and one row for each of the given nodes."""
     scene = members.scene
     nodes = [scene.view.nodes[name] for name in names]
@@ -315,7 +315,7 @@ def _paint_column(
 
 
 def paint_history_column(
-    frame: Frame, members: Members, box: Box, nodes: Sequence[NodeView], title_row: int | None
+    frame: Frame, members: MemberRows, box: Box, nodes: Sequence[NodeView], title_row: int | None
 ) -> None:
     """Draw each node's recent history or details in the remaining width of its row. `title_row` is
     None if the table has no header.

@@ -27,7 +27,11 @@ from tui.screens.panels.ring_state import (
     node_labels,
     ring_state,
 )
-from tui.status.state.placement import Location, partitions_by_node, primary_partitions_by_node
+from tui.status.state.placement import (
+    PartitionLocation,
+    partitions_by_node,
+    primary_partitions_by_node,
+)
 from tui.view.format import counted
 from tui.view.text_width import text_width
 
@@ -94,7 +98,9 @@ def paint_ownership_panel(frame: Frame, scene: Scene, box: Box) -> None:
     paint_ownership(frame, scene, box, highlighted_key_location(scene))
 
 
-def paint_ownership(frame: Frame, scene: Scene, box: Box, highlighted: Location | None) -> None:
+def paint_ownership(
+    frame: Frame, scene: Scene, box: Box, highlighted: PartitionLocation | None
+) -> None:
     """Draw the Ownership panel with the column of one partition highlighted."""
     state = ring_state(scene)
     ring = state.table

@@ -24,7 +24,7 @@ TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "
 
 
 @lru_cache(maxsize=64)
-def _parse_terms_with_is_required(filter_text: str) -> tuple[tuple[str, bool], ...]:
+def _filter_terms_and_include_flags(filter_text: str) -> tuple[tuple[str, bool], ...]:
     words = (word for word in filter_text.lower().split() if word != "!")
     return tuple((word.removeprefix("!"), not word.startswith("!")) for word in words)
 
@@ -35,7 +35,8 @@ def matches_filter(filter_text: str, text: str) -> bool:
         return True
     text = text.lower()
     return all(
-        (word in text) == required for word, required in _parse_terms_with_is_required(filter_text)
+        (word in text) == required
+        for word, required in _filter_terms_and_include_flags(filter_text)
     )
 
 

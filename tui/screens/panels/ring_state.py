@@ -14,17 +14,17 @@ from cluster.values.snapshot import RingTable
 from tui.draw.node_box import Condition
 from tui.scene import Scene
 from tui.screens.panels.followed import highlighted_key
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
     NodeState,
     StateName,
-    common_ring,
+    most_common_ring,
     node_states,
     ring_of_split_side,
 )
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
-    Location,
+    PartitionLocation,
     hint_fallback_nodes,
     locate_key,
     locate_partition,
@@ -61,7 +61,7 @@ class RingState(NamedTuple):
     """
     has_ring: bool
     """Whether the table is drawn as a ring. It is not if one master is in charge of all keys."""
-    membership: Agreement
+    membership: MemberViews
     states: dict[NodeId, NodeState]
     """Every node that hasn't left, and every member of the table."""
     conditions: dict[NodeId, Condition]
@@ -80,7 +80,7 @@ def ring_state(scene: Scene) -> RingState:
 
 def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
     view, membership = scene.view, member_agreement(scene.view, scene.now)
-    table = common_ring(view.nodes, scene.now)
+    table = most_common_ring(view.nodes, scene.now)
     if table is not None and not table.led:
         table = ring_of_split_side(view.nodes, side, scene.now) or table
     if table is not None and (not table.owners or table.is_single_shard):
@@ -116,7 +116,7 @@ def has_masters(scene: Scene) -> bool:
     )
 
 
-def highlighted_key_location(scene: Scene) -> Location | None:
+def highlighted_key_location(scene: Scene) -> PartitionLocation | None:
     """Return the partition and the replicas of the key that the user follows. Return None if there
     is no such key or no partition table.
     """
@@ -125,7 +125,7 @@ def highlighted_key_location(scene: Scene) -> Location | None:
     return locate_key(scene.view, table, key) if table is not None and key else None
 
 
-def highlighted_location(scene: Scene) -> Location | None:
+def highlighted_location(scene: Scene) -> PartitionLocation | None:
     """Return the location of the partition to highlight. This is the partition selected on the Ring
     tab. If none is selected, it is the partition of the key that the user follows.
     """
@@ -140,7 +140,7 @@ def highlighted_partition(scene: Scene) -> int | None:
     return None if location is None else location.partition
 
 
-def replicas_across_netsplit(state: RingState, location: Location) -> list[NodeId]:
+def owners_on_other_netsplit_sides(state: RingState, location: PartitionLocation) -> list[NodeId]:
     """Return the nodes that store a partition only in the ring of another side of a split."""
     return [
         name
@@ -149,7 +149,9 @@ def replicas_across_netsplit(state: RingState, location: Location) -> list[NodeI
     ]
 
 
-def down_replica_by_fallback(state: RingState, location: Location) -> dict[NodeId, NodeId]:
+def down_owner_by_fallback_node(
+    state: RingState, location: PartitionLocation
+) -> dict[NodeId, NodeId]:
     """Return the fallback nodes that accept a partition's writes while replicas are down. The
     result maps each fallback node to the replica that it replaces.
     """

@@ -23,7 +23,7 @@ from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_action
+from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_command
 from tui.names import Action
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
@@ -31,7 +31,7 @@ from tui.status.health.incidents import down_since_first_poll, reopen_if_diverge
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.coverage import failed_nodes
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import stranded_partitions
+from tui.status.state.placement import partitions_only_on_failed_nodes
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import counted, duration, joined
@@ -172,10 +172,10 @@ def recent_incident(scene: Scene) -> Incident | None:
     incident = None if is_total_outage(scene) else displayed_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
-    return drop_if_newer_fault(scene, incident)
+    return incident_unless_superseded(scene, incident)
 
 
-def drop_if_newer_fault(scene: Scene, incident: Incident | None) -> Incident | None:
+def incident_unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
     """Return the incident, or None if it is over and a later fault is active. The finished stages
     would seem to describe that fault.
     """
@@ -240,7 +240,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     measured = [r.stages for r in scene.view.observed.recoveries if r.subject == incident.subject]
     if incident.stage("one view").ended and (
         any(stage.open for stage in stages)
-        or stranded_partitions(scene.view, member_agreement(scene.view, scene.now))
+        or partitions_only_on_failed_nodes(scene.view, member_agreement(scene.view, scene.now))
         or any(stage.state == "running" for each in measured for stage in each)
     ):
         corrected["one view"] = IncidentStage("one view")
@@ -298,7 +298,7 @@ def _adjust_stage_end_for_netsplit(
         period = incident.subject, stage.began, stage.ended
         declared = _DECLARED.get(view.events, period, death_log_times) | declared
     if not all(name in declared for name in others):
-        opinions = view.casebook.lives.opinions_about(incident.subject)
+        opinions = view.casebook.lives.status_by_observer(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
             return stage
         if any(opinions[name].state is not DEAD for name in others):
@@ -418,7 +418,7 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     return duration(length, use_minutes=False)
 
 
-def stage_amount_and_verb(stage: IncidentStage) -> tuple[str, str]:
+def stage_count_text_and_verb(stage: IncidentStage) -> tuple[str, str]:
     """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
     "stored"). Return two empty strings if the stage has no count.
     """
@@ -496,7 +496,7 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
         return None
     if action == "undo":
         heal = Remedy(key, "heal the network", ("u heals the network", "u heals"))
-        return heal if undo_fault_action(scene) == "reconnect" else None
+        return heal if undo_fault_command(scene) == "reconnect" else None
     if node != (
         node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
     ):

@@ -28,14 +28,14 @@ from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
     format_stage_duration,
-    merge_stages,
+    merge_in_recovery_stages,
     stage_state_symbol,
 )
 from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.stages import (
     describe_stage_blocker,
     ended_before_first_poll,
-    stage_amount_and_verb,
+    stage_count_text_and_verb,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -44,9 +44,13 @@ from tui.screens.panels.stages import (
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.metrics import max_gossip_spread_us
-from tui.status.details.stage_durations import StageDurations, comparable_incidents, stage_durations
+from tui.status.details.stage_durations import (
+    StageDurations,
+    earlier_incidents_with_same_fault,
+    stage_durations,
+)
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import engine_info, has_suspect_state, reports_metric
@@ -171,7 +175,7 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
         return [stage.waiting_on or "not needed"], "faint"
-    amount, verb = stage_amount_and_verb(stage)
+    amount, verb = stage_count_text_and_verb(stage)
     if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
         verb = "for the other side"
     amount = amount and f"{amount} {verb}"
@@ -197,10 +201,12 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         end = "sent to new replicas" if incident.removed and not incident.sides else ""
     else:
         end = f"seen by {stage.witness}" if stage.witness else ""
-    return [", ".join(filter(None, (amount or _milestone_text(stage, incident), end)))], "muted"
+    return [
+        ", ".join(filter(None, (amount or _stage_milestone_text(stage, incident), end)))
+    ], "muted"
 
 
-def _milestone_text(stage: IncidentStage, incident: Incident) -> str:
+def _stage_milestone_text(stage: IncidentStage, incident: Incident) -> str:
     missed, confirmed = incident.milestone("missed probe"), incident.milestone("confirmed")
     if stage.name == "silent" and 0 < missed.at <= stage.ended:
         return f"probe missed at {duration(missed.at - incident.began)}"
@@ -282,7 +288,9 @@ def paint_chart(
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
     incidents = scene.view.incidents
-    earlier = stage_durations(comparable_incidents(incidents, incident)) if incident else {}
+    earlier = (
+        stage_durations(earlier_incidents_with_same_fault(incidents, incident)) if incident else {}
+    )
     columns = _lay_out_columns(box, has_past_incidents=bool(earlier))
     limits = _stage_limits_us(scene, incident) if columns.shows_time_limits else {}
     axis, costs = None, []
@@ -300,12 +308,14 @@ def paint_chart(
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting_stage_indexes(stages, rows - len(costs))
-    for number, stage in enumerate(stages if recovery is None else merge_stages(stages, recovery)):
+    for number, stage in enumerate(
+        stages if recovery is None else merge_in_recovery_stages(stages, recovery)
+    ):
         row = Box(box.x, y, box.width, 1)
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
                 frame.text(box.x, y, str(number + 1), "faint")
-                _paint_measured_stage(frame, scene, row, columns, axis, stage)
+                _paint_external_stage(frame, scene, row, columns, axis, stage)
                 y += 1
             continue
         if (index := stages.index(stage)) not in shown:
@@ -359,7 +369,7 @@ def _extend_incident_end(
     )
 
 
-def _paint_measured_stage(
+def _paint_external_stage(
     frame: Frame, scene: Scene, row: Box, columns: _Columns, axis: TimeAxis, stage: RecoveryStage
 ) -> None:
     """Draw the row of a stage that was measured on an external system."""
@@ -449,18 +459,18 @@ def _paint_stage_note(
     frame.text(box.x, box.y, text, role)
 
 
-def _format_past_durations(earlier: StageDurations) -> str:
+def _format_past_durations(past_durations: StageDurations) -> str:
     """Format the median and the range of a stage's duration in earlier incidents."""
     median, least, most = (
         duration(us, use_minutes=False)
-        for us in (earlier.median_us, earlier.least_us, earlier.most_us)
+        for us in (past_durations.median_us, past_durations.least_us, past_durations.most_us)
     )
-    if earlier.count == 1:
+    if past_durations.count == 1:
         return median
     if least.split()[-1] == most.split()[-1] == median.split()[-1]:
         least, most = least.split()[0], most.split()[0]
     ranged = f"{median} ({least}–{most})"
-    return first_fitting([f"{ranged} ×{earlier.count}", ranged, median], EARLIER_COLUMNS - 1)
+    return first_fitting([f"{ranged} ×{past_durations.count}", ranged, median], EARLIER_COLUMNS - 1)
 
 
 def _add_links_to_messages_tab(
@@ -503,7 +513,7 @@ def impact_metrics(
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
     if not samples:
         return []
-    replicas, ring = len(samples[-1].served) - 1, common_ring(scene.view.nodes, scene.now)
+    replicas, ring = len(samples[-1].served) - 1, most_common_ring(scene.view.nodes, scene.now)
     rows: list[ImpactMetric] = []
     split = _netsplit_metrics(scene, axis, samples, incident) if incident is not None else []
     architecture = architecture_of(scene.view)

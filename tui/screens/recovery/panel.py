@@ -23,9 +23,9 @@ from tui.draw.frame import Button, Frame, ScreenLink, StyledVariants
 from tui.draw.panel import (
     Box,
     TextVariants,
+    dim_legend_entries,
     first_fitting,
     fit,
-    muted_legend,
     paint_badge,
     paint_panel,
 )
@@ -38,10 +38,10 @@ from tui.screens.observed.recovery import (
     ROLES,
     find_recovery,
     format_stage_duration,
-    merge_stages,
+    merge_in_recovery_stages,
     stage_state_symbol,
 )
-from tui.screens.panels.forecast import Forecast, upcoming_events
+from tui.screens.panels.forecast import EventForecast, upcoming_events
 from tui.screens.panels.links import find_text_links
 from tui.screens.panels.stages import (
     StageState,
@@ -52,7 +52,7 @@ from tui.screens.panels.stages import (
     incident_stages,
     is_end_time_unknown,
     recent_incident,
-    stage_amount_and_verb,
+    stage_count_text_and_verb,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -97,10 +97,10 @@ def paint_incident_panel(
         netsplit_summary_line(scene, incident, box.width - 4) if tab and not has_countdown else ""
     )
     later = _sort_countdowns_first(due)[0 if split else max(1, box.height - 2 - strip_rows) :]
-    legend = _summarize_overflow(later, box.width - 6)
+    legend = _summarize_hidden_forecasts(later, box.width - 6)
     recovery = find_recovery(scene, incident, recent_only=True)
     status, role = _panel_status_label(
-        scene, incident, merge_stages(stages, recovery) if recovery else stages
+        scene, incident, merge_in_recovery_stages(stages, recovery) if recovery else stages
     )
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
@@ -114,7 +114,7 @@ def paint_incident_panel(
         tab=tab,
         status=status,
         status_role=role,
-        legend=muted_legend(legend),
+        legend=dim_legend_entries(legend),
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
@@ -139,14 +139,14 @@ def paint_forecasts(
     for row, each in enumerate(due[: box.height]):
         _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, is_first=not row)
     if not due:
-        _paint_next_step(frame, scene, box, incident, stages)
+        _paint_next_step_advice(frame, scene, box, incident, stages)
 
 
-def _sort_countdowns_first(forecasts: list[Forecast]) -> list[Forecast]:
+def _sort_countdowns_first(forecasts: list[EventForecast]) -> list[EventForecast]:
     return sorted(forecasts, key=lambda each: each.left < 0)
 
 
-def _summarize_overflow(forecasts: list[Forecast], width: int) -> str:
+def _summarize_hidden_forecasts(forecasts: list[EventForecast], width: int) -> str:
     """Summarize, for the bottom border, the forecasts that don't fit in the panel."""
     if not forecasts:
         return ""
@@ -277,11 +277,11 @@ class _StageEntry(NamedTuple):
     state: StageState
 
 
-def _needs_operator(entry: _StageEntry) -> bool:
+def _needs_operator_action(entry: _StageEntry) -> bool:
     return isinstance(entry.stage, RecoveryStage) and entry.stage.state == "manual"
 
 
-def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -> list[_StageEntry]:
+def _merge_external_stages(entries: list[_StageEntry], recovery: NodeRecovery) -> list[_StageEntry]:
     """Return the entries merged with the recovery stages that were measured on an external system."""
     by_name = {e.stage.name: e for e in entries if isinstance(e.stage, IncidentStage)}
     stages = [entry.stage for entry in entries if isinstance(entry.stage, IncidentStage)]
@@ -290,11 +290,11 @@ def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -
         by_name[stage.name]
         if isinstance(stage, IncidentStage)
         else _StageEntry(stage, stage.label, states.get(stage.state, "later"))
-        for stage in merge_stages(stages, recovery)
+        for stage in merge_in_recovery_stages(stages, recovery)
     ]
 
 
-def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> StyledVariants:
+def _external_stage_captions(scene: Scene, stage: RecoveryStage) -> StyledVariants:
     took, amount = format_stage_duration(scene, stage), stage_progress_text(stage)
     if stage.state == "manual":
         return (amount or MANUAL, "manual"), ROLES[stage.state]
@@ -318,7 +318,7 @@ def _paint_stage_row(
     ]
     current = current_stage_index(stages)
     if (recovery := find_recovery(scene, incident, recent_only=True)) is not None:
-        entries = _merge_measured_stages(entries, recovery)
+        entries = _merge_external_stages(entries, recovery)
         if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
             entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
         current = max((i for i, e in enumerate(entries) if e.state == "running"), default=current)
@@ -326,7 +326,9 @@ def _paint_stage_row(
     if "running" not in states and "finished" in states:  # Keep the progress so far in view.
         current = max(index for index, state in enumerate(states) if state == "finished")
     # A manual stage hasn't started, but it has a mark and must stay in view.
-    marked = tuple[StageState, ...]("running" if _needs_operator(e) else e.state for e in entries)
+    marked = tuple[StageState, ...](
+        "running" if _needs_operator_action(e) else e.state for e in entries
+    )
     cells = _lay_out_stage_row(titles, marked, current, box.width)
     previous = -1
     for index, offset, width in cells:
@@ -342,7 +344,7 @@ def _paint_stage_row(
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = (
-                _measured_stage_captions(scene, stage)
+                _external_stage_captions(scene, stage)
                 if is_measured
                 else _stage_captions(scene, incident, stage)
             )
@@ -370,7 +372,7 @@ def _stage_captions(
     if is_end_time_unknown(stage):
         return ("each side",), "muted"
     if stage.began:
-        took, (amount, _) = stage_duration(scene, stage), stage_amount_and_verb(stage)
+        took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
@@ -381,7 +383,7 @@ def _stage_captions(
 
 
 def _paint_forecast(
-    frame: Frame, scene: Scene, box: Box, forecast: Forecast, *, is_first: bool = False
+    frame: Frame, scene: Scene, box: Box, forecast: EventForecast, *, is_first: bool = False
 ) -> None:
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
     glyphs, timed = SETS[scene.glyphs], forecast.left >= 0
@@ -406,7 +408,7 @@ def _paint_forecast(
         frame.add_hitbox(x + text_width(text[:start]), box.y, text_width(text[start:end]), 1, jump)
 
 
-def _paint_next_step(
+def _paint_next_step_advice(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw a line that tells the user what comes next. The line gives advice, says what the cluster

@@ -11,13 +11,13 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from tui.draw.frame import Frame, ScreenLink, StyledSpan
-from tui.draw.panel import Box, first_fitting, fit, muted_legend, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
-from tui.screens.observed.recovery import find_recovery, paint_measured_recovery
+from tui.screens.observed.recovery import find_recovery, paint_external_recovery
 from tui.screens.panels.claims import (
     NO_WRITE_LOST,
     GuaranteeResult,
@@ -28,9 +28,9 @@ from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
     current_stage_index,
     displayed_incident,
-    drop_if_newer_fault,
     fault_label,
     incident_stages,
+    incident_unless_superseded,
     stage_explanation,
     stage_titles,
 )
@@ -39,7 +39,7 @@ from tui.screens.recovery.chart import describe_stage_status, paint_chart, trunc
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
 from tui.screens.recovery.side_rings import netsplit_sides_with_rings, paint_ring_per_netsplit_side
 from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and_lines, paint_lines
-from tui.status.details.stage_durations import comparable_incidents
+from tui.status.details.stage_durations import earlier_incidents_with_same_fault
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import headline
 from tui.view.format import counted, duration
@@ -70,13 +70,13 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         chart, rest = rest.split_top(chart_rows * has_chart)
         if has_chart:
             _paint_chart_panel(frame, scene, chart, incident, stages)
-        paint_measured_recovery(frame, scene, rest, recovery)
+        paint_external_recovery(frame, scene, rest, recovery)
         return frame
     if body.width < FULL_WIDTH or body.height < FULL_BODY_ROWS:
         _paint_compact_layout(frame, scene, body, incident, stages)
         return frame
     strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
-    paint_incident_panel(frame, scene, strip, drop_if_newer_fault(scene, incident), tab=None)
+    paint_incident_panel(frame, scene, strip, incident_unless_superseded(scene, incident), tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
     if is_large and netsplit_sides_with_rings(scene):
@@ -158,7 +158,7 @@ def _paint_chart_panel(
         position = f"incident {number} of {len(incidents)}"
         status = [f"{position}: {title}" if len(incidents) > 1 else title, title]
         subtitle = "on one time axis"
-        if runs := comparable_incidents(scene.view.incidents, incident):
+        if runs := earlier_incidents_with_same_fault(scene.view.incidents, incident):
             legend.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
     if (engine := engine_info(scene.view)) is not None:
         legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
@@ -168,7 +168,7 @@ def _paint_chart_panel(
     if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
         legend.insert(0, f"{counted(omitted, 'stage')} not in view")
     paint_panel(
-        frame, box, "Stages", subtitle=subtitle, status=status, legend=muted_legend(*legend)
+        frame, box, "Stages", subtitle=subtitle, status=status, legend=dim_legend_entries(*legend)
     )
 
 

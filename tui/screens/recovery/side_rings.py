@@ -12,23 +12,23 @@ from tui.draw.ring_band import legend_swatch
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import (
-    arcs_and_is_highlighted,
     diagram_node_labels,
     health_legend_entries,
     needs_monochrome,
     node_boxes,
-    segments_and_legend,
+    ring_arcs_and_has_highlight,
+    ring_segments_and_legend,
 )
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.sides import describe_netsplit_side, paint_lines
-from tui.status.state.placement import partitions_by_node, ring_health_on_side
-from tui.status.state.sides import SplitSide, network_sides
+from tui.status.state.placement import partitions_by_node, ring_health_on_netsplit_side
+from tui.status.state.sides import NetsplitSide, network_sides
 from tui.view.format import join_spaced
 
 _SIDES_MAX: Final = 3
 
 
-def netsplit_sides_with_rings(scene: Scene) -> list[tuple[SplitSide, RingTable]]:
+def netsplit_sides_with_rings(scene: Scene) -> list[tuple[NetsplitSide, RingTable]]:
     """Return the sides of a split with their rings, or nothing if they can't all be drawn."""
     sides = network_sides(scene.view, scene.now) if ring_state(scene).has_ring else []
     rings = [(side, side.ring) for side in sides if side.ring is not None]
@@ -43,9 +43,9 @@ def paint_ring_per_netsplit_side(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _paint_netsplit_side(
-    frame: Frame, scene: Scene, box: Box, side: SplitSide, ring: RingTable
+    frame: Frame, scene: Scene, box: Box, side: NetsplitSide, ring: RingTable
 ) -> None:
-    health = ring_health_on_side(scene.view, ring, side.nodes)
+    health = ring_health_on_netsplit_side(scene.view, ring, side.nodes)
     shaped = needs_monochrome(scene)
     legend = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
@@ -69,8 +69,8 @@ def _paint_netsplit_side(
     )
     drawing = ClusterDiagram(
         sides=(tuple(nodes),),
-        arcs=arcs_and_is_highlighted(health.partitions, None, shaped)[0],
-        segments=segments_and_legend(ring, None, None)[0],
+        arcs=ring_arcs_and_has_highlight(health.partitions, None, shaped)[0],
+        segments=ring_segments_and_legend(ring, None, None)[0],
         glyphs=scene.glyphs,
         colour=scene.colour,
     )

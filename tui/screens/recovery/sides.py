@@ -14,14 +14,14 @@ from tui.status.health.rooms import check_rooms
 from tui.status.state.agreement import member_agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
-from tui.status.state.sides import Service, SplitSide, network_sides
+from tui.status.state.sides import NetsplitSide, Service, network_sides
 from tui.status.state.system import engine_info
 from tui.view.format import counted, join_spaced
 
 _REJECTIONS: Final[dict[Service, str]] = {"no-quorum": "no quorum", "no-master": "no master"}
 
 
-def _ring_writes_and_hints_texts(scene: Scene, side: SplitSide) -> tuple[str, str, str]:
+def _describe_side_ring_writes_hints(scene: Scene, side: NetsplitSide) -> tuple[str, str, str]:
     """Describe a side's ring or master, what the side accepts, and the hints that it holds."""
     service = "accepts writes" if side.service == "writes" else "rejects writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
@@ -34,7 +34,8 @@ def _ring_writes_and_hints_texts(scene: Scene, side: SplitSide) -> tuple[str, st
 def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
     """Describe all sides in one row, in several lengths."""
     sides = [
-        (s, _ring_writes_and_hints_texts(scene, s)) for s in network_sides(scene.view, scene.now)
+        (s, _describe_side_ring_writes_hints(scene, s))
+        for s in network_sides(scene.view, scene.now)
     ]
     forms = (0, 1, 2), (0, 2), (2,)
     return [
@@ -47,9 +48,9 @@ def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
     ]
 
 
-def describe_netsplit_side(scene: Scene, side: SplitSide) -> list[StyledVariants]:
+def describe_netsplit_side(scene: Scene, side: NetsplitSide) -> list[StyledVariants]:
     """Describe one side in up to three rows."""
-    view, (ring, service, hints) = scene.view, _ring_writes_and_hints_texts(scene, side)
+    view, (ring, service, hints) = scene.view, _describe_side_ring_writes_hints(scene, side)
     if side.service != "writes" and _REJECTIONS[side.service] != ring:
         service += f": {_REJECTIONS[side.service]}"
     recent = [view.nodes[name].recent for name in side.nodes]

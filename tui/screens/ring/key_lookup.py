@@ -12,16 +12,16 @@ from tui.draw.node_box import NodeBox, text_and_fill_colours
 from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
-    down_replica_by_fallback,
+    down_owner_by_fallback_node,
     node_labels,
-    replicas_across_netsplit,
+    owners_on_other_netsplit_sides,
     ring_state,
     shorten,
 )
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
-    Location,
+    PartitionLocation,
     format_slot_range,
     hash_tag,
     hint_fallback_nodes,
@@ -51,7 +51,7 @@ class _Badge(NamedTuple):
     node: NodeId | None = None
 
 
-class _Step(NamedTuple):
+class _LookupStep(NamedTuple):
     heading: str
     chips: list[_Badge]
     derived: bool = True
@@ -62,7 +62,9 @@ class _Step(NamedTuple):
         return max(len(self.heading), sum(text_width(chip.text) + 1 for chip in self.chips) - 1)
 
 
-def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
+def paint_lookup_panel(
+    frame: Frame, scene: Scene, box: Box, location: PartitionLocation | None
+) -> None:
     state = ring_state(scene)
     ring = state.table
     offer = ["/ find a key", "/ key"] if ring is not None and scene.takes_keys else []
@@ -71,7 +73,7 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     if inner.width < 20 or inner.height < 1:
         return
     if ring is None or location is None:
-        _paint_fitting_variant(frame, inner, ([_explain_missing_ring(scene)], "muted"))
+        _paint_first_text_that_fits(frame, inner, ([_explain_missing_ring(scene)], "muted"))
         return
     steps = _key_lookup_steps(scene, ring, location, inner.width - _HEADING_WIDTH - 4)
     spare_row = inner.height >= 9
@@ -97,10 +99,10 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
         rest = rest.split_top(len(rules) + (rest.height > len(rules) + 1))[1]
     elif role == "muted" and state.has_ring and not ring.led:
         note = _quorum_settings_text(scene, ring) or note
-    _paint_fitting_variant(frame, rest, (note, role))
+    _paint_first_text_that_fits(frame, rest, (note, role))
 
 
-def _paint_fitting_variant(frame: Frame, box: Box, note: StyledVariants) -> None:
+def _paint_first_text_that_fits(frame: Frame, box: Box, note: StyledVariants) -> None:
     """Draw the first of several alternative sentences that fits in the box after wrapping."""
     variants, role = note
     wrapped = (wrap(text, box.width) for text in variants)
@@ -115,8 +117,8 @@ def _explain_missing_ring(scene: Scene) -> str:
 
 
 def _key_lookup_steps(
-    scene: Scene, ring: RingTable, location: Location, key_width: int
-) -> list[_Step]:
+    scene: Scene, ring: RingTable, location: PartitionLocation, key_width: int
+) -> list[_LookupStep]:
     state = ring_state(scene)
     labels = node_labels(tuple(state.states), 10)
 
@@ -127,31 +129,40 @@ def _key_lookup_steps(
             f"{symbol}{labels[name]} ", *text_and_fill_colours(NodeBox(name, "", condition)), name
         )
 
-    steps: list[_Step] = []
+    steps: list[_LookupStep] = []
     if location.key:
         key = _Badge(f" {KEY_MARK} {shorten(location.key, key_width)} ", "badge", "accent")
         function, digits = ("CRC16", 4) if traits_of(scene.view.nodes).crc16_slots else ("hash", 8)
-        steps += [_Step("key", [key]), _Step(function, [_Badge(f" {location.hash:0{digits}x} ")])]
+        steps += [
+            _LookupStep("key", [key]),
+            _LookupStep(function, [_Badge(f" {location.hash:0{digits}x} ")]),
+        ]
     replicas = [chip(name) for name in location.replicas]
     if not ring.slots:
-        steps.append(_Step("partition", [_Badge(f" {location.partition} ")]))
+        steps.append(_LookupStep("partition", [_Badge(f" {location.partition} ")]))
     elif location.slot is not None:
-        steps.append(_Step("slot", [_Badge(f" {location.slot} ")]))
+        steps.append(_LookupStep("slot", [_Badge(f" {location.slot} ")]))
     else:
-        steps.append(_Step("slots", [_Badge(f" {format_slot_range(ring, location.partition)} ")]))
+        steps.append(
+            _LookupStep("slots", [_Badge(f" {format_slot_range(ring, location.partition)} ")])
+        )
     if ring.led:
-        steps.append(_Step("master", replicas[:1] or [_Badge(" none ", "badge", "bad")]))
-        return [*steps, _Step("replicas", replicas[1:], derived=False)] if replicas[1:] else steps
-    steps.append(_Step("replicas", replicas))
+        steps.append(_LookupStep("master", replicas[:1] or [_Badge(" none ", "badge", "bad")]))
+        return (
+            [*steps, _LookupStep("replicas", replicas[1:], derived=False)]
+            if replicas[1:]
+            else steps
+        )
+    steps.append(_LookupStep("replicas", replicas))
     if state.has_ring and (spare := hint_fallback_nodes(ring, location.partition)):
-        active = down_replica_by_fallback(state, location)
+        active = down_owner_by_fallback_node(state, location)
         colours = {True: ("badge", "warn"), False: ("muted", "bar.bg")}
         chips = [_Badge(chip(n).text, *colours[n in active], n) for n in spare[:_FALLBACKS_MAX]]
-        steps.append(_Step("fallbacks", chips, derived=False))
+        steps.append(_LookupStep("fallbacks", chips, derived=False))
     return steps
 
 
-def _fit_steps_in_row(steps: list[_Step], width: int) -> list[_Step]:
+def _fit_steps_in_row(steps: list[_LookupStep], width: int) -> list[_LookupStep]:
     """Fit the steps that lead from a key to its replicas into one row. Fallback nodes are omitted
     if necessary. Return an empty list if the steps still don't fit.
     """
@@ -178,7 +189,7 @@ def _paint_badges(frame: Frame, x: int, y: int, badges: list[_Badge], max_x: int
         x += text_width(chip.text) + 1
 
 
-def _paint_steps_horizontally(frame: Frame, box: Box, steps: list[_Step]) -> None:
+def _paint_steps_horizontally(frame: Frame, box: Box, steps: list[_LookupStep]) -> None:
     x = box.x
     for index, step in enumerate(steps):
         if index:
@@ -188,7 +199,7 @@ def _paint_steps_horizontally(frame: Frame, box: Box, steps: list[_Step]) -> Non
         x += step.width
 
 
-def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> RemainingBox:
+def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_LookupStep]) -> RemainingBox:
     """Draw a step per row, with arrows between them if there is room. Return the remaining rows."""
     pitch = 2 if box.height > 2 * len(steps) else 1
     x = box.x + _HEADING_WIDTH
@@ -202,7 +213,7 @@ def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> Remai
 
 
 def _placement_terms_and_meanings(
-    scene: Scene, ring: RingTable, location: Location
+    scene: Scene, ring: RingTable, location: PartitionLocation
 ) -> list[tuple[str, str]]:
     """Return the terms that decide where a key is stored, each with its meaning."""
     if ring.slots and traits_of(scene.view.nodes).crc16_slots:
@@ -230,7 +241,9 @@ def _quorum_settings_text(scene: Scene, ring: RingTable) -> TextVariants:
     return [figures] if write else []
 
 
-def _describe_partition_state(scene: Scene, ring: RingTable, location: Location) -> StyledVariants:
+def _describe_partition_state(
+    scene: Scene, ring: RingTable, location: PartitionLocation
+) -> StyledVariants:
     """Describe the current state of a key's partition. Return the sentence in several lengths, and
     its colour role.
     """
@@ -243,18 +256,18 @@ def _describe_partition_state(scene: Scene, ring: RingTable, location: Location)
         if down:
             return [f"{subject}."], "warn"
         return [_WITH_MASTER.get(architecture_of(scene.view), "")], "muted"
-    stored_on = {*location.replicas, *replicas_across_netsplit(state, location)}
+    stored_on = {*location.replicas, *owners_on_other_netsplit_sides(state, location)}
     sides = [side for side in state.membership.network_groups if not stored_on.isdisjoint(side)]
     if len(sides) > 1:
         short = "The split divides the replicas."
-        if others := replicas_across_netsplit(state, location):
+        if others := owners_on_other_netsplit_sides(state, location):
             short = f"The other ring uses {joined(others)}."
             return [f"{short} The sides can diverge until the split heals.", short], "warn"
         return [f"{short} They can diverge until it heals.", short], "warn"
     if state.membership.network_groups:
         short = "The replicas are on one side."
         return [f"{short} Fallbacks serve the other side.", short], "warn"
-    if active := list(down_replica_by_fallback(state, location)):
+    if active := list(down_owner_by_fallback_node(state, location)):
         keeps = with_verb(active, "keeps", "keep")
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
         return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"
@@ -265,7 +278,9 @@ def _describe_partition_state(scene: Scene, ring: RingTable, location: Location)
     return ["If a replica is down, the first fallback keeps its writes."], "muted"
 
 
-def _describe_slot_state(ring: RingTable, location: Location, down: list[NodeId]) -> StyledVariants:
+def _describe_slot_state(
+    ring: RingTable, location: PartitionLocation, down: list[NodeId]
+) -> StyledVariants:
     """Describe the state of a partition that consists of hash slots. Return the sentence in several
     lengths, and its colour role.
 

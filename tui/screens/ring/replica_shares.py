@@ -59,7 +59,7 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
         [
             *notes,
             *_selected_node_notes(scene, state),
-            *(() if notes else _steady_state_notes(ring)),
+            *(() if notes else _idle_ring_notes(ring)),
         ],
     )
 
@@ -221,7 +221,7 @@ def _selected_node_notes(scene: Scene, state: RingState) -> list[StyledSpan]:
     return [(f"{text}.", "muted")]
 
 
-def _steady_state_notes(ring: RingTable) -> list[StyledSpan]:
+def _idle_ring_notes(ring: RingTable) -> list[StyledSpan]:
     if ring.led:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:

@@ -32,7 +32,7 @@ from tui.screens.panels.ring_state import highlighted_location, ring_state
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.ring.replica_shares import paint_shares_panel
 from tui.status.state.observed import ring_to_display
-from tui.status.state.placement import Location, locate_partition
+from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.view.format import percent_of_ring
 
 _TWO_COLUMNS: Final = 72
@@ -112,7 +112,7 @@ def _paint_panels(frame: Frame, scene: Scene, body: Box) -> None:
     (paint_shares_panel if state.has_ring else paint_roles_panel)(frame, scene, details)
 
 
-def _paint_ring(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
+def _paint_ring(frame: Frame, scene: Scene, box: Box, location: PartitionLocation | None) -> None:
     """Draw the cluster picture without message arrows. A tall panel also lists how many partitions
     are in each state.
     """

@@ -87,7 +87,7 @@ def choose_detail_level(
     return DetailLevel(names=False, cell=1, rooms_per_mark=-(-most // (width * rows)))
 
 
-class RoomLane(Struct, frozen=True):
+class NodeRoomsRow(Struct, frozen=True):
     node: NodeId
     y: int
     rows: int
@@ -121,7 +121,7 @@ def room_symbol(
 def paint_room_cells(
     frame: Frame,
     scene: Scene,
-    lane: RoomLane,
+    lane: NodeRoomsRow,
     cells: list[RoomCell],
     x: int,
     width: int,
@@ -168,7 +168,7 @@ def _worst_cell_per_group(cells: list[RoomCell], group_size: int) -> list[RoomCe
 
 
 def paint_move_arrows(
-    frame: Frame, scene: Scene, lanes_by_node: dict[NodeId, RoomLane], x: int
+    frame: Frame, scene: Scene, lanes_by_node: dict[NodeId, NodeRoomsRow], x: int
 ) -> None:
     """Draw the rooms that are moving between nodes. Each move is a line with an animated dot, from
     the source node's row to the destination node's row.
@@ -201,7 +201,7 @@ def paint_move_arrows(
                                bold=True)  # fmt: skip
 
 
-def _middle_row(lane: RoomLane) -> int:
+def _middle_row(lane: NodeRoomsRow) -> int:
     return lane.y + (lane.rows - 1) // 2
 
 
@@ -307,9 +307,9 @@ def _paint_rooms_by_node(frame: Frame, scene: Scene, box: Box, *, fit_height: bo
         (("rooms", 21), ("queued", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
     ):
         frame.text_right(inner.right - offset, inner.y, heading, "muted")
-    placed: dict[NodeId, RoomLane] = {}
+    placed: dict[NodeId, NodeRoomsRow] = {}
     for index, name in enumerate(shown):
-        lane = placed[name] = RoomLane(name, inner.y + 1 + index * step, rows)
+        lane = placed[name] = NodeRoomsRow(name, inner.y + 1 + index * step, rows)
         if name == scene.selected:
             for y in range(lane.y, lane.y + rows):
                 frame.text(inner.x - 1, y, " " * (inner.width + 2), bg=GROUND)
@@ -375,7 +375,7 @@ def _filter_rooms(
 
 
 def _paint_node_label(
-    frame: Frame, scene: Scene, lane: RoomLane, x: int, label: str, *, wide: bool
+    frame: Frame, scene: Scene, lane: NodeRoomsRow, x: int, label: str, *, wide: bool
 ) -> None:
     state = state_of(
         scene.view.nodes[lane.node], member_agreement(scene.view, scene.now), scene.now
@@ -396,7 +396,13 @@ def _paint_node_label(
 
 
 def _paint_node_metrics(
-    frame: Frame, scene: Scene, lane: RoomLane, right_x: int, cells: list[RoomCell], *, wide: bool
+    frame: Frame,
+    scene: Scene,
+    lane: NodeRoomsRow,
+    right_x: int,
+    cells: list[RoomCell],
+    *,
+    wide: bool,
 ) -> None:
     """Draw a node's room count, longest mailbox and request rate."""
     node = scene.view.nodes[lane.node]

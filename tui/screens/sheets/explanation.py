@@ -16,7 +16,7 @@ from tui.draw.panel import fit
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
-from tui.screens.glossary import CLOCK, Explanation, find_glossary_terms
+from tui.screens.glossary import CLOCK, GlossaryEntry, find_glossary_terms
 from tui.screens.glossary.entry import definition_with_live_values
 from tui.screens.glossary.figures import describe_node_state
 from tui.screens.sheets.sheet import paint_popup, wrap_styled
@@ -29,13 +29,13 @@ _END: Final = re.compile(r"  +| · |[.,;:] ")
 """Matches the end of a label or a clause."""
 
 
-class ExplainedWord(NamedTuple):
+class GlossaryWord(NamedTuple):
     """A term on the screen, with its glossary entry."""
 
     x: int
     y: int
     text: str
-    explanation: Explanation
+    explanation: GlossaryEntry
 
     @property
     def width(self) -> int:
@@ -47,24 +47,24 @@ class ExplainedWord(NamedTuple):
         return ClickRegion(self.x, self.y, self.width, 1, "")
 
 
-def find_glossary_words(frame: Frame, screen: ScreenName) -> list[ExplainedWord]:
+def find_glossary_words(frame: Frame, screen: ScreenName) -> list[GlossaryWord]:
     """Return the words that have an explanation, in reading order. The timeline and the footer are skipped."""
-    words: list[ExplainedWord] = []
+    words: list[GlossaryWord] = []
     for y, chars in enumerate(frame.chars[: body_box(frame.width, frame.height).bottom]):
         line = one_char_per_cell(chars)
         for start, end, explanation in find_glossary_terms(line, screen):
-            words.append(ExplainedWord(start, y, line[start:end], explanation))
+            words.append(GlossaryWord(start, y, line[start:end], explanation))
     return words
 
 
-def first_glossary_word(words: list[ExplainedWord]) -> ExplainedWord | None:
+def first_glossary_word(words: list[GlossaryWord]) -> GlossaryWord | None:
     """Return the first glossary term below the row of tabs, or None if there is none."""
     return next((word for word in words if word.y), None)
 
 
 def find_word_after_redraw(
-    words: list[ExplainedWord], previous: ExplainedWord | None
-) -> ExplainedWord | None:
+    words: list[GlossaryWord], previous: GlossaryWord | None
+) -> GlossaryWord | None:
     """Find a previously selected glossary term again after the screen has been redrawn. The term
     may have moved.
     """
@@ -77,7 +77,7 @@ def find_word_after_redraw(
 
 
 def text_and_explanation_at(
-    frame: Frame, scene: Scene, words: list[ExplainedWord], region: ClickRegion
+    frame: Frame, scene: Scene, words: list[GlossaryWord], region: ClickRegion
 ) -> tuple[str, str]:
     """Return the text of a number or a name on the screen, and its explanation. The explanation is
     empty if there is none.
@@ -93,12 +93,12 @@ def text_and_explanation_at(
 
 
 def _nearest_label(
-    row_text: str, words: list[ExplainedWord], region: ClickRegion
-) -> ExplainedWord | None:
+    row_text: str, words: list[GlossaryWord], region: ClickRegion
+) -> GlossaryWord | None:
     """Return the glossary term that serves as the label of a number on the screen."""
     x, end = region.x, region.x + region.width
 
-    def distance(word: ExplainedWord) -> int:
+    def distance(word: GlossaryWord) -> int:
         return max(word.x - end, x - word.x - word.width, 0)
 
     same_row = [word for word in words if word.y == region.y]

@@ -15,7 +15,7 @@ from tui.screens.chrome.footer import format_key_label
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.key_detail import format_context
 from tui.view.format import counted
-from tui.view.stepping import CHOICE_TARGET, StepView
+from tui.view.stepping import CHOICE_TARGET, StepModeView
 from tui.view.text_width import text_width
 
 HOW_TO_START: Final = (
@@ -46,28 +46,30 @@ _PURPOSES: Final[dict[MessageKind, str]] = {
 }
 
 
-class _Row(NamedTuple):
+class _MenuRow(NamedTuple):
     text: str
     role: str = ""
     suffix: str = ""
     choice: int | None = None
 
 
-def _message_row(message: StepMessage, menu_index: int | None) -> _Row:
+def _message_row(message: StepMessage, menu_index: int | None) -> _MenuRow:
     state = "held" if message.fate == "held" else "blocked" if message.behind else ""
     text = f"{message.sender} → {message.receiver}  {message.kind if menu_index is None else message.label}"
-    return _Row(text, "muted" if menu_index is None else "", state, menu_index)
+    return _MenuRow(text, "muted" if menu_index is None else "", state, menu_index)
 
 
-def _message_and_timer_rows(steps: StepView) -> list[_Row]:
+def _message_and_timer_rows(steps: StepModeView) -> list[_MenuRow]:
     state = steps.state
     rows = [_message_row(message, index) for index, message in enumerate(state.messages)]
-    rows += [_Row("TIMERS", "muted")] * bool(state.timers)
+    rows += [_MenuRow("TIMERS", "muted")] * bool(state.timers)
     for index, timer in enumerate(state.timers, len(state.messages)):
-        rows.append(_Row(timer.label, "", f"+{timer.remaining_us / 1e6:.2f} s", index))
+        rows.append(_MenuRow(timer.label, "", f"+{timer.remaining_us / 1e6:.2f} s", index))
     if not state.background:
         return rows
-    heading = _Row(f"BACKGROUND  {counted(len(state.background), 'message')}", "muted", "g shows")
+    heading = _MenuRow(
+        f"BACKGROUND  {counted(len(state.background), 'message')}", "muted", "g shows"
+    )
     if not steps.shows_background:
         return [*rows, heading]
     repeats = Counter(_message_row(message, None) for message in state.background)
@@ -75,7 +77,7 @@ def _message_and_timer_rows(steps: StepView) -> list[_Row]:
     return [heading._replace(suffix="g hides"), *others, *rows]
 
 
-def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     """Draw the messages in flight and the timers. The list scrolls to keep the selection in view."""
     rows, height = _message_and_timer_rows(steps), max(0, box.height - 2)
     position = next((i for i, row in enumerate(rows) if row.choice == steps.selected), 0)
@@ -88,7 +90,7 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepView, box: Box) 
     )
     if not steps.pending_items:
         text = HOW_TO_START if scene.takes_keys else "No message is waiting."
-        rows[:0] = [_Row(line, "muted") for line in wrap(text, max(10, area.width))]
+        rows[:0] = [_MenuRow(line, "muted") for line in wrap(text, max(10, area.width))]
     for y, row in enumerate(rows[first : first + area.height], area.y):
         selected = row.choice == steps.selected
         bg = "selected.bg" if selected else ""
@@ -104,7 +106,7 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepView, box: Box) 
             frame.add_hitbox(area.x, y, area.width, 1, f"{CHOICE_TARGET}{row.choice}")
 
 
-def paint_selection_details(frame: Frame, steps: StepView, box: Box) -> None:
+def paint_selection_details(frame: Frame, steps: StepModeView, box: Box) -> None:
     """Draw the content of the selected message, or the effect of the selected timer."""
     choice, details = steps.selected_item, ()
     if isinstance(choice, StepMessage):

@@ -20,7 +20,7 @@ from tui.screens.stepping.panels import (
 )
 from tui.screens.stepping.sequence import paint_sequence
 from tui.view.key_operation import describe_operation
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 SENTENCE_ROWS_MAX: Final = 5
 _SIDE_COLUMNS: Final = (38, 44)
@@ -50,7 +50,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> None:
+def _paint_panels(frame: Frame, scene: Scene, steps: StepModeView, body: Box) -> None:
     box, width = _paint_last_step_text(frame, scene, body, steps.state, titled=True), body.width
     side = _SIDE_COLUMNS[width >= _WIDE]
     if body.height >= _TALL:
@@ -70,7 +70,7 @@ def _is_portrait(box: Box) -> bool:
     return box.width < _PORTRAIT[0] and box.height >= _PORTRAIT[1]
 
 
-def _paint_stacked_layout(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+def _paint_stacked_layout(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     """Draw the sequence if it fits, and below it the choices and the replicas."""
     choices, replicas = box.split_bottom(replica_panel_height(steps.state, box))
     if choices.height >= _SEQUENCE_ROWS_MIN + _CHOICE_ROWS:
@@ -98,7 +98,7 @@ def paint_compact_layout(frame: Frame, scene: Scene, box: Box) -> None:
         paint_replicas(frame, scene, steps.state, right)
 
 
-def paint_banner(frame: Frame, steps: StepView) -> None:
+def paint_banner(frame: Frame, steps: StepModeView) -> None:
     """Draw the status row, with the state of the latest operation."""
     state = steps.state
     frame.text(0, ROW, " " * frame.width, bg="warn.bg")

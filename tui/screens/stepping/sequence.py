@@ -19,7 +19,7 @@ from tui.screens.messages.sequence_diagram import (
 )
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.text.quorums import quorum_rule
-from tui.view.stepping import StepView
+from tui.view.stepping import StepModeView
 
 _NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
 """The fact of every row. A diagram reads facts only for its times, which step mode doesn't show."""
@@ -72,7 +72,7 @@ def _choose_lifelines(
     return lanes
 
 
-def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+def paint_sequence(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
     rows = [_to_sequence_row(entry, box.width - 4) for entry in state.history]
     roles = {NodeId(name): role for name, role in state.roles.items()}

@@ -28,7 +28,7 @@ from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, Tone, counted, join_spaced, joined, latency
-from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy
+from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
 from tui.view.trace import Trace
 
 
@@ -94,7 +94,7 @@ def value_text(sibling: SiblingJson) -> str:
             return f"{sibling.kind} {sibling.value}"
 
 
-def key_hash_partition_owners(
+def key_hash_partition_and_owners(
     key: str, ring: RingTable | None
 ) -> tuple[int, int, tuple[NodeId, ...]]:
     """Return a key's hash, its partition, and its owners in order of preference."""
@@ -105,7 +105,7 @@ def key_hash_partition_owners(
     return key_hash(raw), partition, tuple(ring.members[i] for i in ring.owners[partition])
 
 
-def replica_summary(inspection: Inspection, owners: tuple[NodeId, ...]) -> StatusLine:
+def replica_summary(inspection: KeyInspection, owners: tuple[NodeId, ...]) -> StatusLine:
     """Summarise the state of the key's replicas."""
     if not inspection.key:
         return StatusLine("No key is selected yet.", "plain")
@@ -219,7 +219,7 @@ def recently_used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
     return keys
 
 
-def count_replaced_values(copies: tuple[KeyCopy, ...]) -> int:
+def count_overwritten_values(copies: tuple[KeyCopy, ...]) -> int:
     """Return the number of values that were written to the key but that no replica stores any more."""
     written = sum(merge_causal_contexts(copies).values())
     return max(0, written - len(_siblings_by_version(copies)))

@@ -106,7 +106,7 @@ def convergence_axis_end_us(now: int, span_us: int, columns: int) -> int:
     return (now // slot + 1) * slot
 
 
-def convergence_series(
+def convergence_seconds_series(
     changes: list[MemberChange], end_us: int, span_us: int, columns: int
 ) -> list[list[float | None]]:
     """Return chart data for how many seconds each membership change took to reach all nodes.

@@ -10,7 +10,7 @@ from cluster.values.findings import Finding
 from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
-from tui.status.state.legacy_findings import is_legacy
+from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.system import engine_info, is_locally_managed, traits_of
 from tui.status.text.finding_text import describe_finding, headline
 from tui.view.format import joined
@@ -52,11 +52,15 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         if (alarm := assessment.find_alarm("http-fails")) and (failing := alarm.nodes):
             endpoints = "its HTTP API" if len(failing) == 1 else "their HTTP APIs"
             restart = f"restart {joined(failing)}"
-            return _label_next_steps([f"{restart}, or restore access to {endpoints}", restart])
-        return _label_next_steps([NOT_MOUNTED]) if assessment.find_alarm("new-disks") else []
+            return _next_step_text_variants(
+                [f"{restart}, or restore access to {endpoints}", restart]
+            )
+        return _next_step_text_variants([NOT_MOUNTED]) if assessment.find_alarm("new-disks") else []
     outlooks = [f"{finding.outlook}." for finding in view.adapter_findings if finding.outlook][:1]
     problems = [finding for finding in view.adapter_findings if finding.alarm] or alarms(view, now)
-    if finding := next((each for each in problems if each.next_step or is_legacy(each)), None):
+    if finding := next(
+        (each for each in problems if each.next_step or has_legacy_format(each)), None
+    ):
         # A short step can refer to the cause, unless it names the nodes to start.
         is_complete = traits_of(view.nodes).complete_findings
         stands_alone = bool(finding.must_start) or is_complete
@@ -66,7 +70,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         label = "Action needed" if is_urgent else "Next step"
         fallback = _SEE_DIAGNOSIS if is_locally_managed(view) else _SEE_STATUS
         steps = [finding.detail or headline(finding), *steps]
-        return [*outlooks, *_label_next_steps(steps, label, fallback)]
+        return [*outlooks, *_next_step_text_variants(steps, label, fallback)]
     is_waiting = any(not incident.ended for incident in view.incidents)
     unexplained = [each for each in problems if each.code != "member-away" or not is_waiting]
     if not unexplained:
@@ -74,12 +78,12 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
             f for f in view.adapter_findings if f.code == "recovery-progress" and f.next_step
         )
         steps = [step for each in reminders for step in (each.next_step, each.short_step)]
-        return [*outlooks, *(_label_next_steps(steps, "Next step") if steps else ())]
+        return [*outlooks, *(_next_step_text_variants(steps, "Next step") if steps else ())]
     texts = (full_finding_text(view, unexplained[0]), headline(unexplained[0], brief=True))
     return [*outlooks, *(f"Unresolved: {text}." for text in texts), "A problem is unresolved."]
 
 
-def _label_next_steps(
+def _next_step_text_variants(
     steps: list[str], label: str = "Action needed", fallback: tuple[str, ...] = _SEE_STATUS
 ) -> list[str]:
     return [*(f"{label}: {step}." for step in steps if step), *fallback]

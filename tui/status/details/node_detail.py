@@ -14,8 +14,8 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.values.members import MemberState, NodeId
-from tui.status.state.agreement import Agreement, is_live, member_agreement
-from tui.status.state.coverage import common_ring, state_of
+from tui.status.state.agreement import MemberViews, is_live, member_agreement
+from tui.status.state.coverage import most_common_ring, state_of
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.member_views import alive_votes_and_peer_count
 from tui.status.stories.story import LATE_US
@@ -122,10 +122,13 @@ def summarize_node(view: ClusterView, name: NodeId, now: int) -> StatusLine:
     tone: Tone = "good" if state.healthy else "bad" if state.word in ("dead", "gone") else "warn"
     if state.word == "refusing":
         cause = disk_error_cause(node.refusal, node.disk_cause)
-        tone, parts = "bad", [f"cannot write to its disk ({cause})", *_activity_phrases(node, now)]
+        tone, parts = (
+            "bad",
+            [f"cannot write to its disk ({cause})", *_node_activity_phrases(node, now)],
+        )
     elif not is_live(node, now) or not state.healthy:
         parts = _down_node_phrases(view, node, membership, now)
-    elif not (parts := _activity_phrases(node, now)):
+    elif not (parts := _node_activity_phrases(node, now)):
         parts = _healthy_node_phrases(view, node, membership, now)
     elif node.hints or node.filling or node.drain is not None:
         tone = "warn"
@@ -139,7 +142,7 @@ def _join_clauses(parts: list[str]) -> str:
 
 
 def _down_node_phrases(
-    view: ClusterView, node: NodeView, membership: Agreement, now: int
+    view: ClusterView, node: NodeView, membership: MemberViews, now: int
 ) -> list[str]:
     state = state_of(node, membership, now)
     if node.reported_at and not is_live(node, now):
@@ -161,7 +164,7 @@ def _down_node_phrases(
     return parts
 
 
-def _activity_phrases(node: NodeView, now: int) -> list[str]:
+def _node_activity_phrases(node: NodeView, now: int) -> list[str]:
     parts: list[str] = []
     if node.drain is not None:
         parts.append("is drained" if node.drain.done else "is draining")
@@ -190,7 +193,7 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
 
 
 def _healthy_node_phrases(
-    view: ClusterView, node: NodeView, membership: Agreement, now: int
+    view: ClusterView, node: NodeView, membership: MemberViews, now: int
 ) -> list[str]:
     alive, peers = alive_votes_and_peer_count(view, membership, node.name)
     if peers:
@@ -207,7 +210,7 @@ def _healthy_node_phrases(
 
 
 def hint_counts_by_holder(
-    view: ClusterView, target: NodeId, membership: Agreement
+    view: ClusterView, target: NodeId, membership: MemberViews
 ) -> dict[NodeId, int]:
     """Return the number of hints that each reporting node stores for this node."""
     return {
@@ -248,7 +251,7 @@ def partitions_by_replica_rank(view: ClusterView, name: NodeId, now: int) -> lis
     have reassigned the node's partitions.
     """
     node = view.nodes[name]
-    ring = node.ring if is_live(node, now) else common_ring(view.nodes, now)
+    ring = node.ring if is_live(node, now) else most_common_ring(view.nodes, now)
     if ring is None or name not in ring.members:
         return []
     index = ring.members.index(name)

@@ -12,8 +12,8 @@ from cluster.store.ring import partition_of
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import room_key
 from tui.status.health.rooms import is_instance_running, room_host_liveness
-from tui.status.state.agreement import Agreement, member_agreement
-from tui.status.state.coverage import common_ring, is_serving
+from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.coverage import is_serving, most_common_ring
 from tui.view.model import ClusterView
 from tui.view.rooms import RoomMove, RoomView
 
@@ -42,7 +42,7 @@ class RoomCell(NamedTuple):
 
 
 def room_cells_by_node(
-    view: ClusterView, now: int, membership: Agreement
+    view: ClusterView, now: int, membership: MemberViews
 ) -> dict[NodeId, list[RoomCell]]:
     """Return the rooms to display for each node, sorted by their position on the hash ring. The
     nodes keep the order of the cluster view.
@@ -153,7 +153,7 @@ class RoomPlacement(NamedTuple):
 
 def locate_room(view: ClusterView, room: str, now: int) -> RoomPlacement | None:
     """Return the node to which the current ring assigns a room, or None if there is no ring."""
-    ring = common_ring(view.nodes, now)
+    ring = most_common_ring(view.nodes, now)
     if ring is None:
         return None
     partition = partition_of(room_key(room), ring.partitions)

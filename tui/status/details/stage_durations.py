@@ -31,7 +31,9 @@ class StageDurations(Struct, frozen=True):
     """Number of incidents in which the stage completed."""
 
 
-def comparable_incidents(incidents: Sequence[Incident], incident: Incident) -> list[Incident]:
+def earlier_incidents_with_same_fault(
+    incidents: Sequence[Incident], incident: Incident
+) -> list[Incident]:
     """Return the last `RUNS_MAX` earlier incidents with the same kind of fault, oldest first."""
     same = [i for i in incidents if i.fault == incident.fault and i.began < incident.began]
     return sorted(same, key=lambda i: i.began)[-RUNS_MAX:]

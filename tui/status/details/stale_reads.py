@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.state.masters import architecture_of
 from tui.status.text.quorums import quorum_rule
 from tui.view.key_operation import (
@@ -64,7 +64,7 @@ def _values_read_or_written(operation: KeyOperation) -> tuple[str, ...]:
 def _find_fallback_nodes(operation: KeyOperation, view: ClusterView) -> tuple[NodeId, ...]:
     """Return the nodes in an operation's quorum that don't own the key on its entry point's ring."""
     node = view.nodes.get(operation.node)
-    _, _, owners = key_hash_partition_owners(operation.key, node.ring if node else None)
+    _, _, owners = key_hash_partition_and_owners(operation.key, node.ring if node else None)
     return tuple(name for name in operation.replicas if owners and name not in owners)
 
 
@@ -81,4 +81,4 @@ def _find_stale_cause(read: KeyOperation, write: KeyOperation, view: ClusterView
     owners_suffice = rule and len(read.replicas) - len(read.fallbacks) >= rule.r
     if write.fallbacks or (read.fallbacks and not owners_suffice):
         return "sloppy-quorum"
-    return "small-quorums" if rule and not rule.overlaps else "rings-differ"
+    return "small-quorums" if rule and not rule.quorums_overlap else "rings-differ"

@@ -15,26 +15,26 @@ from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.status.health.causes import sorted_nodes
-from tui.status.health.incidents import loss_check_preceded_recovery
+from tui.status.health.incidents import write_audit_ran_before_recovery
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, reword_alarm
-from tui.status.health.voter_checks import check_voters, explain_missing_master
-from tui.status.state.agreement import Agreement, is_live, member_agreement
+from tui.status.health.voter_checks import blocked_election_finding, check_voters
+from tui.status.state.agreement import MemberViews, is_live, member_agreement
 from tui.status.state.coverage import (
-    common_ring,
     failed_nodes,
     is_serving,
+    live_replica_histogram,
+    most_common_ring,
     nodes_failing_operations,
-    partitions_by_replica_count,
     refuses_writes,
     state_of,
 )
 from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
-from tui.status.state.placement import stranded_partitions
+from tui.status.state.placement import partitions_only_on_failed_nodes
 from tui.status.state.system import engine_info, is_locally_managed, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.view.format import counted, joined, with_verb
@@ -54,7 +54,7 @@ _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(
 
 
 def run_health_checks(
-    view: ClusterView, membership: Agreement, now: int, *, requests_fail: bool
+    view: ClusterView, membership: MemberViews, now: int, *, requests_fail: bool
 ) -> list[Finding]:
     """Run all health checks and return the alarms, most severe first.
 
@@ -64,20 +64,24 @@ def run_health_checks(
     reported = [finding for finding in view.adapter_findings if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not membership.observers:
-        return [*reported, *own, *([] if is_adapter_detached(view) else [_no_reports_alarm(view)])]
+        return [
+            *reported,
+            *own,
+            *([] if is_adapter_detached(view) else [_no_node_reporting_alarm(view)]),
+        ]
     own += check_network(view, membership)
     own += drop_none(
         check_key_availability(view, membership, now)
         or check_failing_operations(view, membership, now),
         _range_quorum_alarm(view, now),
         _no_master_alarm(view, membership, now),
-        _split_alarm(view, membership, now) or _unconnected_nodes_alarm(view, membership),
+        _netsplit_alarm(view, membership, now) or _unconnected_nodes_alarm(view, membership),
         *(
             _member_state_alarm(view, now, state, names)
-            for state, names in unhealthy_by_state(view, now).items()
+            for state, names in unhealthy_nodes_by_state(view, now).items()
         ),
         _failing_api_alarm(view, membership),
-        _disagreement_alarm(view, membership),
+        _membership_disagreement_alarm(view, membership),
     )
     only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
     if (
@@ -93,7 +97,7 @@ def run_health_checks(
 def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
     alarms: list[Finding] = []
     load = view.load
-    if load is not None and load.unreadable > 0 and not loss_check_preceded_recovery(view):
+    if load is not None and load.unreadable > 0 and not write_audit_ran_before_recovery(view):
         impact = f"{load.unreadable:,} acknowledged writes are lost"
         writes = f"{load.unreadable:,} of {load.audited:,} sampled writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
@@ -124,16 +128,16 @@ def _range_quorum_alarm(view: ClusterView, now: int) -> Finding | None:
     return Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
-def _no_master_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
+def _no_master_alarm(view: ClusterView, membership: MemberViews, now: int) -> Finding | None:
     if architecture_of(view) == "masterless" or _has_agreed_master(view, now):
         return None
-    if explained := explain_missing_master(view, membership, now):
+    if explained := blocked_election_finding(view, membership, now):
         return explained
     impact = "not all nodes follow one master"
     return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
 
 
-def _unconnected_nodes_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+def _unconnected_nodes_alarm(view: ClusterView, membership: MemberViews) -> Finding | None:
     if impact := unconnected_nodes_text(view, membership.observers):
         return Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
     return None
@@ -166,7 +170,7 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     )
 
 
-def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+def _failing_api_alarm(view: ClusterView, membership: MemberViews) -> Finding | None:
     names = nodes_with_failing_api(view, membership)
     if not names:
         return None
@@ -177,7 +181,7 @@ def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | No
     )
 
 
-def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+def _membership_disagreement_alarm(view: ClusterView, membership: MemberViews) -> Finding | None:
     unlinked = any(finding.code == "links-missing" for finding in view.adapter_findings)
     if not membership.all_agree and not membership.sides and not unlinked:
         dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
@@ -207,7 +211,7 @@ def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
     return f"{joined(names, max_names)} restarted together with empty data directories"
 
 
-def _split_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
+def _netsplit_alarm(view: ClusterView, membership: MemberViews, now: int) -> Finding | None:
     """Return an alarm if the network is split.
 
     The alarm names the nodes outside the largest group. If the two largest groups have the same
@@ -260,7 +264,7 @@ def member_state_text(state: str, names: list[NodeId]) -> str:
     return f"{subject} {'is' if is_single else 'are'} {'down' if state == 'gone' else state}"
 
 
-def unhealthy_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
     membership = member_agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
@@ -282,7 +286,7 @@ def unhealthy_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     return by_state
 
 
-def nodes_with_failing_api(view: ClusterView, membership: Agreement) -> list[NodeId]:
+def nodes_with_failing_api(view: ClusterView, membership: MemberViews) -> list[NodeId]:
     """Return the masterless nodes that are alive but whose HTTP API is failing."""
     return [
         name
@@ -319,33 +323,33 @@ def api_failure_text(failure_code: str) -> str:
     return texts.get(failure_code, failure_code)
 
 
-def ring_digests(view: ClusterView, membership: Agreement) -> set[str]:
+def ring_digests(view: ClusterView, membership: MemberViews) -> set[str]:
     """Return the digests of the rings that the live nodes use."""
     tables = (view.nodes[name].ring for name in membership.observers)
     return {ring.digest for ring in tables if ring is not None}
 
 
-def nodes_with_minority_ring(view: ClusterView, membership: Agreement) -> list[NodeId]:
+def nodes_with_minority_ring(view: ClusterView, membership: MemberViews) -> list[NodeId]:
     """Return the nodes whose table of partition masters differs from that of the majority.
 
     A difference alone raises no alarm, because nodes update their tables one at a time whenever a
     slot moves. The adapter reports any effect on clients.
     """
-    majority_ring = common_ring(view.nodes, view.at)
+    majority_ring = most_common_ring(view.nodes, view.at)
     if majority_ring is None or not majority_ring.led:
         return []
     node_rings = ((name, view.nodes[name].ring) for name in membership.observers)
     return [name for name, ring in node_rings if ring and ring.digest != majority_ring.digest]
 
 
-def check_key_availability(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
+def check_key_availability(view: ClusterView, membership: MemberViews, now: int) -> Finding | None:
     """Return an alarm if some keys are unavailable because too few nodes respond, or else None.
 
     In a masterless cluster, fallback nodes replace unavailable owners. A write therefore needs only
     a quorum of any nodes, and a read also needs one owner.
     """
-    nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, membership, now)
-    ring = common_ring(nodes, now)
+    nodes, counts = view.nodes, live_replica_histogram(view.nodes, membership, now)
+    ring = most_common_ring(nodes, now)
     if not membership.observers or all(nodes[name].ringless for name in membership.observers):
         return None  # A cluster without a ring needs no owners.
     reads = max(nodes[name].read_quorum for name in membership.observers)
@@ -390,8 +394,8 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     return Finding("too-few-owners", text, cause, subcode=subcode)
 
 
-def _stranded_partitions_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
-    if not (stranded := stranded_partitions(view, membership)):
+def _stranded_partitions_alarm(view: ClusterView, membership: MemberViews) -> Finding | None:
+    if not (stranded := partitions_only_on_failed_nodes(view, membership)):
         return None
     names = sorted(stranded, key=natural_sort_key)
     count = counted(len({p for each in stranded.values() for p in each}), "partition")
@@ -406,7 +410,9 @@ matches the period of `RecentOperations.failed_lately`.
 """
 
 
-def check_failing_operations(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
+def check_failing_operations(
+    view: ClusterView, membership: MemberViews, now: int
+) -> Finding | None:
     """Return an alarm if many reads and writes fail on some nodes, or else None.
 
     No alarm is raised if a known problem already explains the failures: the cluster is split, too
@@ -425,7 +431,7 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
         or find_secret_mismatch(view, membership, now) is not None
         or (
             architecture_of(view) != "masterless"
-            and not _requests_fail_with_master(view, nodes, now)
+            and not _requests_fail_despite_master(view, nodes, now)
         )
         or (refusing and lacks_writable_disk_quorum(view, now, refusing))
         or check_key_availability(view, membership, now) is not None
@@ -441,7 +447,7 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
     return Finding("queries-refused", text, nodes=names, subcode="operations-fail")
 
 
-def _requests_fail_with_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
+def _requests_fail_despite_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
     """Return whether one of `nodes` fails every request even though the cluster has an elected
     master.
 
@@ -503,7 +509,7 @@ def _has_agreed_master(view: ClusterView, now: int) -> bool:
     return len(acting) == 1 and masters == set(acting)
 
 
-def _no_reports_alarm(view: ClusterView) -> Finding:
+def _no_node_reporting_alarm(view: ClusterView) -> Finding:
     """Return the alarm for a cluster without reports, with the error of each node as its cause."""
     alarm = Finding("nobody-reports", "no node is reporting", subcode="no-reports")
     failed = [node for node in view.nodes.values() if node.poll_error]

@@ -14,10 +14,10 @@ from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import Agreement, is_node_monitored
+from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import format_count, percent
-from tui.status.state.requirements import Shortfall, fault_tolerance
+from tui.status.state.requirements import UnmetRequirement, fault_tolerance
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
@@ -28,7 +28,7 @@ NAMES_MAX: Final = 2
 
 
 def members_without_reports(
-    view: ClusterView, membership: Agreement, evidence: Evidence, alarms: Sequence[Finding]
+    view: ClusterView, membership: MemberViews, evidence: Evidence, alarms: Sequence[Finding]
 ) -> list[NodeId]:
     """Return the members that sent no report, although nothing shows that they have failed."""
     known = {*membership.observers, *evidence.probed}.union(*(alarm.nodes for alarm in alarms))
@@ -67,7 +67,7 @@ def unverified_checks(
     return tuple(checks)
 
 
-def shortfall_text(shortfall: Shortfall) -> str:
+def shortfall_text(shortfall: UnmetRequirement) -> str:
     """Name the part of a requirement's subject that has too few nodes."""
     requirement, ranges, fraction = shortfall
     if requirement.ring is None or ranges is None or fraction is None:
@@ -81,19 +81,19 @@ def unmet_requirement_alarm(evidence: Evidence) -> Finding | None:
     unmet = fault_tolerance(evidence).unmet
     if not unmet:
         return None
-    subjects = format_first_and_count([shortfall_text(each) for each in unmet], "requirement")
+    subjects = format_first_and_n_more([shortfall_text(each) for each in unmet], "requirement")
     impact = f"Too few nodes are usable for {subjects}"
     return Finding("too-few-owners", impact, subcode="requirement-unmet")
 
 
-def format_first_and_count(items: Sequence[str], noun: str = "operation") -> str:
+def format_first_and_n_more(items: Sequence[str], noun: str = "operation") -> str:
     """Return the first subject, followed by the number of the others, which `noun` names."""
     first, *others = items
     return f"{first} and {counted(len(others), f'other {noun}')}" if others else first
 
 
-def describe_healthy_service(
-    view: ClusterView, membership: Agreement, evidence: Evidence
+def healthy_service_finding(
+    view: ClusterView, membership: MemberViews, evidence: Evidence
 ) -> Finding:
     """Return the statement that a verified cluster serves its clients, and which nodes can fail."""
     running = {*evidence.members}.intersection(membership.observers)
@@ -115,7 +115,7 @@ def describe_healthy_service(
         if architecture_of(view) == "single":
             short = f"{points[0]} serves all requests, and is a single point of failure"
     elif operations:
-        rest, subcode = f"during {format_first_and_count(operations)}", "operations"
+        rest, subcode = f"during {format_first_and_n_more(operations)}", "operations"
         short = serve
     else:
         rest, subcode = "and any one can fail", "tolerant"
@@ -124,7 +124,7 @@ def describe_healthy_service(
     return info_finding("nodes-serve", f"{serve}, {rest}", short, subcode=subcode, nodes=points)
 
 
-def describe_single_points_of_failure(evidence: Evidence) -> Finding | None:
+def single_point_of_failure_finding(evidence: Evidence) -> Finding | None:
     """Return a statement about what one failure would break, or None if any node can fail."""
     _, points, fragile, _ = fault_tolerance(evidence)
     if not points:

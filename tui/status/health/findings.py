@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.node_clocks import significant_offset_us
+from cluster.analysis.node_clocks import clock_skew_or_zero_us
 from cluster.values.evidence import Evidence
 from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
@@ -20,20 +20,20 @@ from cluster.values.observed import SkippedCheck
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import MEMBER_STATES, nodes_with_minority_ring, run_health_checks
 from tui.status.health.evidence import (
-    describe_healthy_service,
-    describe_single_points_of_failure,
+    healthy_service_finding,
     members_without_reports,
+    single_point_of_failure_finding,
     unmet_requirement_alarm,
     unverified_checks,
 )
-from tui.status.health.incidents import loss_check_preceded_recovery, suspicions_text
+from tui.status.health.incidents import suspicions_text, write_audit_ran_before_recovery
 from tui.status.health.refusals import add_rejected_request_findings, success_rate_if_low
 from tui.status.health.rooms import add_room_findings
 from tui.status.health.situation import (
-    VerdictContext,
-    describe_absent_nodes,
-    describe_cluster_health,
-    describe_startup,
+    HealthContext,
+    absent_nodes_finding,
+    cluster_startup_finding,
+    main_health_findings,
     replica_shortfall,
 )
 from tui.status.health.statements import (
@@ -43,8 +43,8 @@ from tui.status.health.statements import (
     info_finding,
     only_says_nodes_agree,
 )
-from tui.status.state.agreement import Agreement, member_agreement
-from tui.status.state.coverage import failed_nodes, partitions_by_replica_count
+from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.coverage import failed_nodes, live_replica_histogram
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
 from tui.status.state.requirements import fault_tolerance, health_evidence
@@ -72,7 +72,7 @@ _IMPORTANT_NOTICES: Final = (
 """Codes of the notices that the full verdict includes even if the status line has no room."""
 
 
-class Assessment(Struct, frozen=True):
+class HealthAssessment(Struct, frozen=True):
     """The result of a cluster health check: all problems and notices, and their order in the status
     line.
     """
@@ -107,19 +107,19 @@ class Assessment(Struct, frozen=True):
         return next((finding for finding in self.alarms if finding.subcode == subcode), None)
 
 
-class _LineDraft(NamedTuple):
+class _StatusLineDraft(NamedTuple):
     tone: Tone
     line: list[Finding]
     lead: int
 
-    def with_leading_alarm(self, alarm: Finding, leading_count: int) -> _LineDraft:
+    def with_leading_alarm(self, alarm: Finding, leading_count: int) -> _StatusLineDraft:
         """Return a copy of the draft status line with a more severe alarm at the start. The count
         of available replicas is removed.
         """
-        return _LineDraft("bad", [alarm, *_drop_replica_findings(self.line)], leading_count)
+        return _StatusLineDraft("bad", [alarm, *_drop_replica_findings(self.line)], leading_count)
 
 
-_ASSESSMENTS: Final = IdentityCache[Assessment](8)
+_ASSESSMENTS: Final = IdentityCache[HealthAssessment](8)
 
 
 def health_findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
@@ -127,14 +127,14 @@ def health_findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
     return assess_health(view, now).findings
 
 
-def assess_health(view: ClusterView, now: int) -> Assessment:
+def assess_health(view: ClusterView, now: int) -> HealthAssessment:
     """Assess the cluster's health at time `now`. Return all problems and notices, and their order
     in the status line.
     """
     return _ASSESSMENTS.get(view, now, lambda: _compute_assessment(view, now))
 
 
-def _compute_assessment(view: ClusterView, now: int) -> Assessment:
+def _compute_assessment(view: ClusterView, now: int) -> HealthAssessment:
     membership = member_agreement(view, now)
     alarms = run_health_checks(
         view, membership, now, requests_fail=success_rate_if_low(view, now) is not None
@@ -143,9 +143,9 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     unread = members_without_reports(view, membership, evidence, alarms)
     if not alarms and not unread and engine_info(view) is not None:
         alarms = drop_none(unmet_requirement_alarm(evidence))
-    counts = partitions_by_replica_count(view.nodes, membership, now)
-    context = VerdictContext(view, now, membership, counts, failed_nodes(view, membership), alarms)
-    situation = _add_adapter_findings(context, *describe_cluster_health(context))
+    counts = live_replica_histogram(view.nodes, membership, now)
+    context = HealthContext(view, now, membership, counts, failed_nodes(view, membership), alarms)
+    situation = _add_adapter_findings(context, *main_health_findings(context))
     draft = _add_availability_findings(context, situation) if membership.observers else situation
     tone, line, lead = _add_data_loss_warnings(context, _add_root_cause_alarms(context, draft))
     if view.lost and now - view.lost_at < LOST_US:
@@ -168,19 +168,19 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
         line = [*line, *skipped]
     elif not alarms and not context.gone and _is_stable_and_serving(tone, line, evidence):
         line = displaced = drop_none(
-            describe_healthy_service(view, membership, evidence),
-            *_drop_agreement_findings(line),
-            describe_single_points_of_failure(evidence),
+            healthy_service_finding(view, membership, evidence),
+            *_drop_nodes_agree_findings(line),
+            single_point_of_failure_finding(evidence),
         )
     if tone == "good" and (context.gone or alarms or skipped):
         tone = "warn"
     restated = {finding_key(finding): finding for finding in line if finding.alarm}
     context = context._replace(alarms=[restated.get(finding_key(each), each) for each in alarms])
     extra = [each for each in displaced if each.code != "client-rates"]
-    extra += [*_summary_only_findings(context), *skipped]
+    extra += [*_extra_findings_for_full_summary(context), *skipped]
     agreed = filter(only_says_nodes_agree, described)
     notices = (each for each in (*line, *agreed, *extra, *view.adapter_findings) if not each.alarm)
-    return Assessment(
+    return HealthAssessment(
         findings=(*context.alarms, *dict.fromkeys(notices)),
         tone=tone,
         line=tuple(line),
@@ -200,7 +200,7 @@ def _is_stable_and_serving(severity: Tone, messages: list[Finding], evidence: Ev
     return is_stable and bool(evidence.members) and not fault_tolerance(evidence).unmet
 
 
-def _drop_agreement_findings(messages: list[Finding]) -> list[Finding]:
+def _drop_nodes_agree_findings(messages: list[Finding]) -> list[Finding]:
     """Remove the remark that the nodes agree on membership, which a serving cluster implies."""
     news = (finding for finding in messages if not only_says_nodes_agree(finding))
     return [replace(each, cause="") if each.code == "nodes-agree" else each for each in news]
@@ -211,8 +211,8 @@ def _drop_replica_findings(messages: list[Finding]) -> list[Finding]:
 
 
 def _add_adapter_findings(
-    context: VerdictContext, tone: Tone, messages: list[Finding]
-) -> _LineDraft:
+    context: HealthContext, tone: Tone, messages: list[Finding]
+) -> _StatusLineDraft:
     """Add an external system's findings to the status line: alarms at the start, and notices after
     the main message.
     """
@@ -228,7 +228,7 @@ def _add_adapter_findings(
     messages = [*first, *messages[:1], *(t for t in notices if t not in first), *messages[1:]]
     alarms = [finding for finding in reported if finding.alarm]
     if not alarms:
-        return _LineDraft(tone, messages, int(architecture_of(context.view) != "masterless"))
+        return _StatusLineDraft(tone, messages, int(architecture_of(context.view) != "masterless"))
     if replica_shortfall(context) is None:
         messages = _drop_replica_findings(messages)
     is_unknown = all(finding.code == "nobody-reports" for finding in alarms)
@@ -236,23 +236,23 @@ def _add_adapter_findings(
     later = [f for f in alarms if f.code == "views-differ" and context.membership.sides]
     alarms = [finding for finding in alarms if finding not in later]
     messages = [*alarms, *messages[:1], *later, *messages[1:]]
-    return _LineDraft("warn" if is_unknown else "bad", messages, max(1, len(alarms)))
+    return _StatusLineDraft("warn" if is_unknown else "bad", messages, max(1, len(alarms)))
 
 
-def _add_availability_findings(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
+def _add_availability_findings(context: HealthContext, draft: _StatusLineDraft) -> _StatusLineDraft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = context.view, context.now
     own = [finding for finding in context.alarms if finding not in view.adapter_findings]
     tone, before = add_room_findings(view, now, draft.tone, draft.line)
     tone, line = add_rejected_request_findings(view, now, tone, before, own)
-    draft = _LineDraft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
+    draft = _StatusLineDraft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
     refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
     if refused is None:
         return draft
     if engine_info(view) is not None:
         is_explained = refused.subcode not in ("below-quorum", "requirement-unmet")
     else:
-        is_starting = describe_startup(context) and not describe_absent_nodes(context)
+        is_starting = cluster_startup_finding(context) and not absent_nodes_finding(context)
         is_explained = (
             context.membership.network_groups or len(own) < len(context.alarms) or is_starting
         )
@@ -261,7 +261,7 @@ def _add_availability_findings(context: VerdictContext, draft: _LineDraft) -> _L
     return draft.with_leading_alarm(refused, draft.lead + 1)
 
 
-def _add_root_cause_alarms(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
+def _add_root_cause_alarms(context: HealthContext, draft: _StatusLineDraft) -> _StatusLineDraft:
     """Add the alarms that identify a root cause to the draft status line.
 
     An alarm that doesn't affect clients yet is placed after any more severe problem.
@@ -278,20 +278,20 @@ def _add_root_cause_alarms(context: VerdictContext, draft: _LineDraft) -> _LineD
         line = [finding for finding in line if finding.subcode != "not-elected-yet"]
     if not all(finding.clients_served for finding in causes):
         causes.sort(key=lambda finding: finding.clients_served)
-        return _LineDraft("bad", [*causes, *_drop_replica_findings(line)], draft.lead + 1)
+        return _StatusLineDraft("bad", [*causes, *_drop_replica_findings(line)], draft.lead + 1)
     if draft.tone in ("plain", "good"):
-        return _LineDraft("warn", [*causes, *line], draft.lead + 1)
+        return _StatusLineDraft("warn", [*causes, *line], draft.lead + 1)
     return draft._replace(line=[*line[:1], *causes, *line[1:]])
 
 
-def _add_data_loss_warnings(context: VerdictContext, draft: _LineDraft) -> _LineDraft:
+def _add_data_loss_warnings(context: HealthContext, draft: _StatusLineDraft) -> _StatusLineDraft:
     """Put warnings about data loss at the start of the status line. They cover acknowledged writes
     that are lost or might be lost.
     """
     view, load, lead = context.view, context.view.load, max(draft.lead, 1)
     if lost := context.find_alarm("audit-failed"):
-        draft = _LineDraft("bad", [lost, *draft.line], lead)
-    elif load is not None and load.unreadable > 0 and loss_check_preceded_recovery(view):
+        draft = _StatusLineDraft("bad", [lost, *draft.line], lead)
+    elif load is not None and load.unreadable > 0 and write_audit_ran_before_recovery(view):
         share = f"{load.unreadable:,} of {load.audited:,}"
         age = duration(context.now - view.audited_at)
         early = info_finding(
@@ -300,13 +300,15 @@ def _add_data_loss_warnings(context: VerdictContext, draft: _LineDraft) -> _Line
             f"{share} writes were unreadable {age} ago",
             detail="before hinted handoff finished",
         )
-        draft = _LineDraft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
+        draft = _StatusLineDraft(
+            "bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead
+        )
     if disks := context.find_alarm("new-disks"):
         draft = draft.with_leading_alarm(disks, lead)
     return draft
 
 
-def _summary_only_findings(context: VerdictContext) -> list[Finding]:
+def _extra_findings_for_full_summary(context: HealthContext) -> list[Finding]:
     """Return additional problems to list in the full health summary, so that the summary always
     explains the command's exit status.
     """
@@ -337,7 +339,7 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     return extra
 
 
-def _slot_table_mismatch(view: ClusterView, membership: Agreement) -> Finding | None:
+def _slot_table_mismatch(view: ClusterView, membership: MemberViews) -> Finding | None:
     outdated = nodes_with_minority_ring(view, membership)
     if not outdated or view.adapter_findings or not (ring := view.nodes[outdated[0]].ring):
         return None
@@ -345,7 +347,7 @@ def _slot_table_mismatch(view: ClusterView, membership: Agreement) -> Finding | 
     return info_finding("tables-differ", text, nodes=outdated)
 
 
-def _split_repair_advice(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _split_repair_advice(view: ClusterView, membership: MemberViews) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
     steps = [
         info_finding("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
@@ -359,7 +361,7 @@ def _split_repair_advice(view: ClusterView, membership: Agreement) -> list[Findi
     return steps
 
 
-def _draining_node_notices(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _draining_node_notices(view: ClusterView, membership: MemberViews) -> list[Finding]:
     """Return a notice for each node that is transferring its partitions to other nodes."""
     statements: list[Finding] = []
     for name in membership.observers:
@@ -375,7 +377,7 @@ def _draining_node_notices(view: ClusterView, membership: Agreement) -> list[Fin
     return statements
 
 
-def _clock_skew_warnings(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _clock_skew_warnings(view: ClusterView, membership: MemberViews) -> list[Finding]:
     """Return a warning for each node whose clock is skewed. If most nodes have the same offset,
     warn about the local clock instead.
     """
@@ -386,7 +388,7 @@ def _clock_skew_warnings(view: ClusterView, membership: Agreement) -> list[Findi
         text = clock_skew_text("This computer's", -median).text
         warnings.append(info_finding("clock-skew", text, subcode="local"))
     for name, offset in zip(membership.observers, ahead, strict=True):
-        if significant_offset_us(offset, median):
+        if clock_skew_or_zero_us(offset, median):
             text = clock_skew_text(f"{name}'s", offset - median).text
             warnings.append(info_finding("clock-skew", text, subcode="node", nodes=[name]))
     return warnings

@@ -22,9 +22,9 @@ from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import drop_none, info_finding, pending_hints_finding
-from tui.status.state.agreement import Agreement, NodeGroups, is_live
+from tui.status.state.agreement import MemberViews, NodeGroups, is_live
 from tui.status.state.masters import architecture_of
-from tui.status.state.sides import one_way_cuts
+from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import (
     FIRST_POLLS_US,
     dead_node_label,
@@ -53,7 +53,7 @@ their distinguishing parts.
 """
 
 
-def describe_transfers(nodes: list[NodeView]) -> Finding:
+def partition_transfers_finding(nodes: list[NodeView]) -> Finding:
     """Return a status message about running and cancelled partition transfers."""
     if any(node.ring is not None and node.ring.slots for node in nodes):
         names = [node.name for node in nodes]
@@ -82,7 +82,7 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
     )
 
 
-def loss_check_preceded_recovery(view: ClusterView) -> bool:
+def write_audit_ran_before_recovery(view: ClusterView) -> bool:
     """Return whether the last check for lost writes ran before the cluster had recovered from a
     failure.
 
@@ -94,10 +94,10 @@ def loss_check_preceded_recovery(view: ClusterView) -> bool:
     return any(not i.ended or i.ended >= view.audited_at for i in view.incidents)
 
 
-def describe_incident(
+def incident_findings(
     view: ClusterView,
     now: int,
-    membership: Agreement,
+    membership: MemberViews,
     incident: Incident,
     gone: tuple[NodeId, ...] = (),
 ) -> tuple[Tone, list[Finding]]:
@@ -110,21 +110,21 @@ def describe_incident(
     incident = reopen_if_diverged(view, incident)
     if incident.sides and not incident.ended:
         tone: Tone = "warn" if incident.stage("back").began else "bad"
-        return tone, _describe_ongoing_split(now, incident)
+        return tone, _ongoing_netsplit_findings(now, incident)
     if has_failed_again(view, incident, gone):
-        return "bad", _describe_repeated_failure(view, now, membership, incident)
+        return "bad", _repeated_failure_findings(view, now, membership, incident)
     if incident.ended:
-        return "good", _describe_finished_incident(view, now, incident, gone)
+        return "good", _finished_incident_findings(view, now, incident, gone)
     if incident.stage("back").began:
-        return "warn", _describe_rejoin(view, incident, membership)
+        return "warn", _rejoin_findings(view, incident, membership)
     if incident.stage("rebuilt").began:
-        return "warn", _describe_replica_rebuild(view, now, incident, gone)
+        return "warn", _replica_rebuild_findings(view, now, incident, gone)
     if incident.stage("dead").began:
-        return "bad", _describe_dead_node(view, now, incident, membership)
-    return "warn", _describe_suspicion(view, now, incident, membership)
+        return "bad", _dead_node_findings(view, now, incident, membership)
+    return "warn", _suspected_node_findings(view, now, incident, membership)
 
 
-def _describe_ongoing_split(now: int, incident: Incident) -> list[Finding]:
+def _ongoing_netsplit_findings(now: int, incident: Incident) -> list[Finding]:
     """Describe a split that no node has detected yet, or the merge of its sides."""
     if not incident.stage("back").began:
         short = split_sides_text(incident.sides)
@@ -148,23 +148,23 @@ def has_failed_again(view: ClusterView, incident: Incident, down_nodes: tuple[No
     return incident.returned or (node is not None and node.process == "gone")
 
 
-def _describe_repeated_failure(
-    view: ClusterView, now: int, membership: Agreement, incident: Incident
+def _repeated_failure_findings(
+    view: ClusterView, now: int, membership: MemberViews, incident: Incident
 ) -> list[Finding]:
     name, node = incident.subject, view.nodes.get(incident.subject)
     first = info_finding("node-gone-again", f"{name} is down again", nodes=[name])
-    peers = _peers_that_know(view, membership, name)
+    peers = _peers_that_list_node(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     if marked_dead:
         text = f"{len(marked_dead)} of {_peer_count_text(view, peers)} marked it dead"
-        return [first, _detection_finding("marked-dead", text)]
+        return [first, _failure_detection_finding("marked-dead", text)]
     if node is not None and node.process == "gone":
         text = f"Its process exited {duration(now - node.process_since)} ago"
-        return [first, _detection_finding("process-exited", text)]
+        return [first, _failure_detection_finding("process-exited", text)]
     return [first]
 
 
-def _detection_finding(
+def _failure_detection_finding(
     subcode: str, text: str, short_text: str = "", nodes: Sequence[NodeId] = ()
 ) -> Finding:
     """Return a status message about whether peers have detected a node's failure or return."""
@@ -185,7 +185,7 @@ SEEN_NOW_US: Final = 1_000_000
 """
 
 
-def describe_node_failure(view: ClusterView, now: int, incident: Incident) -> Finding:
+def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Finding:
     """Return a status message that says how a node failed and how long ago, such as "n4 was killed
     3 s ago".
     """
@@ -227,7 +227,7 @@ def down_since_first_poll(view: ClusterView, incident: Incident) -> bool:
     )
 
 
-def suspicions_text(view: ClusterView, membership: Agreement) -> str:
+def suspicions_text(view: ClusterView, membership: MemberViews) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
     for name, accusers in membership.suspicions.items():
@@ -263,8 +263,8 @@ def one_way_cuts_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
     return f"{join_spaced(senders, 3)} cannot send to {join_spaced(receivers, 3)}"
 
 
-def describe_one_way_cuts(view: ClusterView) -> Finding | None:
-    if not (cuts := one_way_cuts(view)):
+def one_way_link_cuts_finding(view: ClusterView) -> Finding | None:
+    if not (cuts := links_cut_one_way(view)):
         return None
     text, detail = one_way_cuts_text(cuts), "but the other direction works"
     nodes = [name for link in cuts for name in link]
@@ -273,7 +273,7 @@ def describe_one_way_cuts(view: ClusterView) -> Finding | None:
     )
 
 
-def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> list[Finding]:
+def netsplit_findings(view: ClusterView, now: int, groups: NodeGroups) -> list[Finding]:
     """Return messages that describe the sides of a network split and which requests each side can
     serve.
     """
@@ -299,7 +299,7 @@ def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> l
     )
     if is_external:
         return [sides]
-    statements = drop_none(describe_one_way_cuts(view), sides)
+    statements = drop_none(one_way_link_cuts_finding(view), sides)
     if quorum:
         able = [name for group in groups if len(group) >= quorum for name in group]
         unable = [name for group in groups if len(group) < quorum for name in group]
@@ -335,7 +335,7 @@ def _first_split_incident(view: ClusterView, groups: NodeGroups) -> Incident | N
     return min(away or failed, key=lambda i: i.began, default=None)
 
 
-def _peers_that_know(view: ClusterView, membership: Agreement, name: NodeId) -> list[NodeId]:
+def _peers_that_list_node(view: ClusterView, membership: MemberViews, name: NodeId) -> list[NodeId]:
     return [n for n in membership.observers if n != name and name in view.nodes[n].beliefs]
 
 
@@ -358,11 +358,11 @@ def undetected_failure_text(view: ClusterView) -> str:
     return NOT_NOTICED if has_suspect_state(view) else "no peer has noticed yet"
 
 
-def _describe_suspicion(
-    view: ClusterView, now: int, incident: Incident, membership: Agreement
+def _suspected_node_findings(
+    view: ClusterView, now: int, incident: Incident, membership: MemberViews
 ) -> list[Finding]:
-    name, failure = incident.subject, describe_node_failure(view, now, incident)
-    peers = _peers_that_know(view, membership, name)
+    name, failure = incident.subject, node_failure_finding(view, now, incident)
+    peers = _peers_that_list_node(view, membership, name)
     suspecting = _peers_with_state(view, peers, name, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
     if not suspecting and name in view.nodes and refuses_connections(view, name):
@@ -370,14 +370,16 @@ def _describe_suspicion(
     if not suspecting:
         return [
             failure,
-            _detection_finding("unnoticed", capitalized(undetected_failure_text(view))),
+            _failure_detection_finding("unnoticed", capitalized(undetected_failure_text(view))),
         ]
     if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
         verb = "has" if len(suspecting) == 1 else "have"
         text = f"{len(suspecting)} of {_peer_count_text(view, peers)} {verb} lost contact with it"
         return [
             failure,
-            _detection_finding("suspected-by-some" if unaware else "suspected-by-all", text),
+            _failure_detection_finding(
+                "suspected-by-some" if unaware else "suspected-by-all", text
+            ),
         ]
     if unaware:
         verb = "suspects" if len(suspecting) == 1 else "suspect"
@@ -387,29 +389,31 @@ def _describe_suspicion(
     text = f"{peers[0]} suspects it" if len(peers) == 1 else f"All {total} suspect it"
     due = incident.stage("suspected").due
     time_left = f"; it has {duration(due - now)} to respond" if due > now else ""
-    return [failure, _detection_finding("suspected-by-all", f"{text}{time_left}", text)]
+    return [failure, _failure_detection_finding("suspected-by-all", f"{text}{time_left}", text)]
 
 
-def _partial_detection_finding(subcode: str, count_text: str, unaware: list[NodeId]) -> Finding:
-    text = f"{count_text}; {with_verb(unaware, 'does', 'do')} not yet"
-    return _detection_finding(subcode, text, count_text, unaware)
+def _partial_detection_finding(
+    subcode: str, count_text: str, unaware_peers: list[NodeId]
+) -> Finding:
+    text = f"{count_text}; {with_verb(unaware_peers, 'does', 'do')} not yet"
+    return _failure_detection_finding(subcode, text, count_text, unaware_peers)
 
 
-def _describe_dead_node(
-    view: ClusterView, now: int, incident: Incident, membership: Agreement
+def _dead_node_findings(
+    view: ClusterView, now: int, incident: Incident, membership: MemberViews
 ) -> list[Finding]:
     name = incident.subject
-    peers = _peers_that_know(view, membership, name)
+    peers = _peers_that_list_node(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
-    failure = describe_node_failure(view, now, incident)
+    failure = node_failure_finding(view, now, incident)
     beliefs = [view.nodes[n].beliefs[name] for n in unaware]
     since = incident.stage("dead").began
     again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
     if again:
         verb = "considers" if again == 1 else "consider"
         text = f"{again} of {_peer_count_text(view, peers)} {verb} it alive again"
-        return [failure, _detection_finding("alive-again", text)]
+        return [failure, _failure_detection_finding("alive-again", text)]
     if unaware:
         count = f"{len(marked_dead)} of {_peer_count_text(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
         # A node that is listed in `suspicions` is running, but these peers cannot reach it.
@@ -434,7 +438,9 @@ def _describe_dead_node(
     )
 
 
-def _removal_text(name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | None = None) -> str:
+def _removed_nodes_text(
+    name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | None = None
+) -> str:
     """Describe the removed nodes with `name` last, and optionally how long that node has been down."""
     others = [other for other in removed if other != name]
     text = f"{with_verb([*others, name], 'was', 'were')} removed from the ring"
@@ -443,14 +449,14 @@ def _removal_text(name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | 
     return f"{text} ({f'{name} ' if others else ''}down for {duration(downtime_us)})"
 
 
-def _describe_replica_rebuild(
+def _replica_rebuild_findings(
     view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
     rebuilt, last = incident.stage("rebuilt"), incident.stage("one view")
-    removal = _removal_text(name, down_nodes)
+    removal = _removed_nodes_text(name, down_nodes)
     is_undated = down_since_first_poll(view, incident)
-    text = removal if is_undated else _removal_text(name, down_nodes, now - incident.began)
+    text = removal if is_undated else _removed_nodes_text(name, down_nodes, now - incident.began)
     first = info_finding(
         "node-removed", text, removal, subcode="rebuilding", nodes=[name, *down_nodes]
     )
@@ -463,7 +469,7 @@ def _describe_replica_rebuild(
             else [first]
         )
     if not built or rebuilt.ended:
-        return [first, _describe_pending_stage(stage)]
+        return [first, _pending_stage_finding(stage)]
     return [first, _progress_finding(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
 
 
@@ -473,7 +479,7 @@ def _progress_finding(stage: IncidentStage, text: str, short_text: str = "") -> 
     )
 
 
-def _describe_pending_stage(stage: IncidentStage) -> Finding:
+def _pending_stage_finding(stage: IncidentStage) -> Finding:
     """Return a status message that says what a late recovery stage is waiting for, such as "Waiting
     for fresh reports".
     """
@@ -489,7 +495,9 @@ def _describe_pending_stage(stage: IncidentStage) -> Finding:
     return _progress_finding(stage, f"Waiting for {waiting}")
 
 
-def _describe_rejoin(view: ClusterView, incident: Incident, membership: Agreement) -> list[Finding]:
+def _rejoin_findings(
+    view: ClusterView, incident: Incident, membership: MemberViews
+) -> list[Finding]:
     name = incident.subject
     back = incident.stage("back")
     node = view.nodes.get(name)
@@ -501,7 +509,7 @@ def _describe_rejoin(view: ClusterView, incident: Incident, membership: Agreemen
             replication_role_suffix(view, name) if name in membership.observers else ""
         ) or suffix
     if not back.ended:
-        peers = _peers_that_know(view, membership, name)
+        peers = _peers_that_list_node(view, membership, name)
         epoch = node.epoch if node is not None and restarted else incident.epoch
         seeing = [
             n for n in peers
@@ -538,7 +546,7 @@ def _describe_rejoin(view: ClusterView, incident: Incident, membership: Agreemen
         ]
     final_stages: tuple[StageName, ...] = ("returned", "one view", "trees clean")
     waiting = [s for s in map(incident.stage, final_stages) if s.open and s.waiting_on]
-    return [first, _describe_pending_stage(waiting[0])] if waiting else [first]
+    return [first, _pending_stage_finding(waiting[0])] if waiting else [first]
 
 
 def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
@@ -562,7 +570,7 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     return replace(incident, stages=stages, ended=0)
 
 
-def _describe_finished_incident(
+def _finished_incident_findings(
     view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
@@ -593,8 +601,8 @@ def _describe_finished_incident(
         count = incident.stage("rebuilt").count
         detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
         text, short = (
-            _removal_text(name, down_nodes, now - incident.began),
-            _removal_text(name, down_nodes),
+            _removed_nodes_text(name, down_nodes, now - incident.began),
+            _removed_nodes_text(name, down_nodes),
         )
         nodes = [name, *down_nodes]
         return [
@@ -636,7 +644,7 @@ def _describe_finished_incident(
     ]
 
 
-def describe_request_rate(view: ClusterView, now: int) -> Finding | None:
+def request_rate_finding(view: ClusterView, now: int) -> Finding | None:
     """Return the rate of the workload's writes, or else of all operations, and the p99 latency."""
     load = view.load
     if load is not None and load.interval_us:
@@ -653,6 +661,6 @@ def describe_request_rate(view: ClusterView, now: int) -> Finding | None:
     worst = cluster_worst_p99_us(view, now)
     if worst:
         rate += f", p99 {worst / 1000:,.0f} ms"
-    audited = load is not None and load.audited > 0 and not loss_check_preceded_recovery(view)
+    audited = load is not None and load.audited > 0 and not write_audit_ran_before_recovery(view)
     none_lost = load is not None and audited and not load.unreadable
     return info_finding("client-rates", rate, f"{rate}, none lost" if none_lost else "")

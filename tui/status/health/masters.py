@@ -1,6 +1,6 @@
 """Describes clusters that have a master: which node leads, and which writes were lost or rejected.
 
-`describe_master_health` returns the verdict's statements, most severe first: several masters, no master, an
+`master_health_findings` returns the verdict's statements, most severe first: several masters, no master, an
 unreachable master, discarded writes and a long queue. All numbers come from node reports and from
 the workload's results.
 """
@@ -14,8 +14,8 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.incidents import split_sides_text
 from tui.status.health.statements import drop_none, info_finding
-from tui.status.state.agreement import Agreement, NodeGroups, is_live, split_sides
-from tui.status.state.coverage import common_ring, is_serving
+from tui.status.state.agreement import MemberViews, NodeGroups, is_live, split_sides
+from tui.status.state.coverage import is_serving, most_common_ring
 from tui.status.state.masters import (
     architecture_of,
     followers,
@@ -50,14 +50,14 @@ QUEUE_LONG: Final = 8
 class _MasterContext(NamedTuple):
     view: ClusterView
     now: int
-    membership: Agreement
+    membership: MemberViews
     kind: ArchitectureName
     live: tuple[NodeId, ...]
     masters: tuple[NodeId, ...]
 
 
-def describe_master_health(
-    view: ClusterView, now: int, membership: Agreement
+def master_health_findings(
+    view: ClusterView, now: int, membership: MemberViews
 ) -> tuple[Tone, list[Finding]] | None:
     """Return the severity and the status messages about the cluster's masters.
 
@@ -68,23 +68,23 @@ def describe_master_health(
         return None
     context = _MasterContext(view, now, membership, kind, membership.observers, leaders(view, now))
     if len(context.masters) > 1:
-        return "bad", [_describe_several_masters(context), _describe_followers(context)]
+        return "bad", [_several_masters_finding(context), _followers_finding(context)]
     split = split_sides(view, now)
-    discarded = _describe_discarded_writes(context)
+    discarded = _discarded_write_findings(context)
     has_fixed_master = kind in ("single", "primary")
     if not context.masters and not view.court.terms and not has_fixed_master and not split:
         alive = f"{counted(len(context.live), 'node is', 'nodes are')} alive"
         text, short = f"{alive}, but no master is elected yet", "No master is elected yet"
         return "plain", [info_finding("master-missing", text, short, subcode="not-elected-yet")]
     if not context.masters:
-        causes = _describe_split(context, split) if split else []
+        causes = _netsplit_findings(context, split) if split else []
         if has_fixed_master or not split:  # No side of a split can replace a fixed master.
-            causes = [*_describe_missing_master(context), *causes[-1:]]
+            causes = [*_missing_master_findings(context), *causes[-1:]]
         return "bad", [*discarded, *causes]
     if split:
-        return "bad", [*discarded, *_describe_split(context, split)]
+        return "bad", [*discarded, *_netsplit_findings(context, split)]
     if discarded:
-        return "bad" if kind == "failover" else "warn", [*discarded, _describe_leader(context)]
+        return "bad" if kind == "failover" else "warn", [*discarded, _leader_finding(context)]
     names = [n for n in context.live if n not in context.masters and not view.nodes[n].rule.master]
     if names:
         short = f"{with_verb(names, 'has', 'have')} no master"
@@ -92,11 +92,11 @@ def describe_master_health(
         missing = info_finding(
             "master-missing", text, short, subcode="unknown-to-some", nodes=names
         )
-        return "warn", [missing, _describe_leader(context)]
-    return _describe_master_change(context) or _describe_master_backlog(context)
+        return "warn", [missing, _leader_finding(context)]
+    return _master_change_findings(context) or _master_backlog_findings(context)
 
 
-def describe_master_agreement(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
+def agreed_master_finding(view: ClusterView, now: int, membership: MemberViews) -> Finding | None:
     """Return a message that says how many nodes follow the master.
 
     Return None unless there are several live nodes and exactly one master.
@@ -116,9 +116,9 @@ def describe_master_agreement(view: ClusterView, now: int, membership: Agreement
     return info_finding("master-agreed", text, subcode="some", nodes=[master])
 
 
-def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
+def replica_layout_finding(view: ClusterView, now: int, membership: MemberViews) -> Finding | None:
     """Return a message that says where the data is stored, worded for the cluster's architecture."""
-    ring = common_ring(view.nodes, now)
+    ring = most_common_ring(view.nodes, now)
     if ring is None:
         return None
     up = [m for m in ring.members if m in view.nodes and is_serving(view.nodes[m], membership)]
@@ -158,7 +158,7 @@ def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) 
 # --- several masters -----------------------------------------------------------------------------
 
 
-def _describe_several_masters(context: _MasterContext) -> Finding:
+def _several_masters_finding(context: _MasterContext) -> Finding:
     view, masters = context.view, context.masters
     since = [leading_since(view, name) for name in masters]
     age = f" for {duration(context.now - max(since))}" if all(since) else ""
@@ -177,7 +177,7 @@ def _describe_several_masters(context: _MasterContext) -> Finding:
     return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
 
 
-def _describe_followers(context: _MasterContext) -> Finding:
+def _followers_finding(context: _MasterContext) -> Finding:
     parts: list[str] = []
     for master in context.masters:
         led = followers(context.view, context.now, master)
@@ -189,7 +189,7 @@ def _describe_followers(context: _MasterContext) -> Finding:
 # --- missing or unreachable master ----------------------------------------------------------------
 
 
-def _describe_split(context: _MasterContext, groups: NodeGroups) -> list[Finding]:
+def _netsplit_findings(context: _MasterContext, groups: NodeGroups) -> list[Finding]:
     """Describe a split cluster: which side has the master, and how the other sides handle requests."""
     view, now = context.view, context.now
     since = min((i.began for i in view.incidents if not i.ended), default=0)
@@ -226,16 +226,16 @@ def _describe_split(context: _MasterContext, groups: NodeGroups) -> list[Finding
         text = f"{master} leads {joined(led, 8)}" if led else f"{master} has no followers"
         text += f" (term {term})" if term else ""
         statements.append(info_finding("master-leads", text, nodes=[master, *led]))
-    return drop_none(*statements, _describe_write_results(context, since), split)
+    return drop_none(*statements, _write_success_finding(context, since), split)
 
 
-def _describe_missing_master(context: _MasterContext) -> list[Finding]:
+def _missing_master_findings(context: _MasterContext) -> list[Finding]:
     """Describe a cluster in which no live node acts as master."""
     view, now = context.view, context.now
     alive = f"{counted(len(context.live), 'node is', 'nodes are')} alive"
     last = last_ended_master_term(view)
     since = last.ended if last is not None else 0
-    write_results = _describe_write_results(context, since)
+    write_results = _write_success_finding(context, since)
     if context.kind in ("single", "primary"):
         master = _configured_master(context)
         reason = _master_absence_reason(context, master)
@@ -283,7 +283,7 @@ def _quorum_size(context: _MasterContext) -> int:
     return max((n.write_quorum for n in context.view.nodes.values()), default=0)
 
 
-def _describe_write_results(context: _MasterContext, since_us: int) -> Finding | None:
+def _write_success_finding(context: _MasterContext, since_us: int) -> Finding | None:
     """Return a status message that says how many recent writes succeeded. Only measurements that
     began after `since_us` count.
     """
@@ -300,7 +300,7 @@ def _describe_write_results(context: _MasterContext, since_us: int) -> Finding |
 # --- a single master ------------------------------------------------------------------------------
 
 
-def _describe_discarded_writes(context: _MasterContext) -> list[Finding]:
+def _discarded_write_findings(context: _MasterContext) -> list[Finding]:
     recent = [d for d in context.view.court.discards if context.now - d.at < RECENT_CHANGE_US]
     # An elected master acknowledges only committed writes, and never discards those.
     noun = "acknowledged write" if context.kind == "failover" else "uncommitted write"
@@ -317,7 +317,7 @@ def _describe_discarded_writes(context: _MasterContext) -> list[Finding]:
     return statements
 
 
-def _describe_leader(context: _MasterContext) -> Finding:
+def _leader_finding(context: _MasterContext) -> Finding:
     master = context.masters[0]
     term = context.view.nodes[master].rule.term
     count = len(followers(context.view, context.now, master))
@@ -326,7 +326,7 @@ def _describe_leader(context: _MasterContext) -> Finding:
     return info_finding("master-leads", text, nodes=[master])
 
 
-def _describe_master_change(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
+def _master_change_findings(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
     """Describe a recent change of master, including how long the cluster had no master. Return None
     if the master has not changed recently, or if the cluster has recovered since the change.
     """
@@ -355,11 +355,11 @@ def _describe_master_change(context: _MasterContext) -> tuple[Tone, list[Finding
     return "warn", [change, info_finding("followers", followers_text, subcode="count")]
 
 
-def _describe_master_backlog(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
+def _master_backlog_findings(context: _MasterContext) -> tuple[Tone, list[Finding]] | None:
     """Describe a long request queue on the master, or return None if the queue is short."""
     master = context.masters[0]
     queue = context.view.nodes[master].queue
     if queue < QUEUE_LONG:
         return None
     text = f"{counted(queue, 'request is', 'requests are')} queued on {master}"
-    return "warn", [info_finding("master-queue", text, nodes=[master]), _describe_leader(context)]
+    return "warn", [info_finding("master-queue", text, nodes=[master]), _leader_finding(context)]

@@ -11,7 +11,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import PathProblem
 from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import MemberViews
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
@@ -25,7 +25,7 @@ class _ReportedPathProblem(NamedTuple):
     problem: PathProblem
 
 
-def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
+def check_network(view: ClusterView, membership: MemberViews) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
     paths = [
         _ReportedPathProblem(name, problem)
@@ -48,7 +48,7 @@ def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
 
 
 def _is_due_to_fault_or_outage(
-    view: ClusterView, membership: Agreement, node: NodeView, problem: PathProblem
+    view: ClusterView, membership: MemberViews, node: NodeView, problem: PathProblem
 ) -> bool:
     """Return whether a connectivity problem is explained by an injected fault or by the peer being
     down.

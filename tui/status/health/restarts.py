@@ -11,17 +11,17 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms
 from tui.status.health.checks import MEMBER_STATES
-from tui.status.health.evidence import describe_single_points_of_failure, format_first_and_count
+from tui.status.health.evidence import format_first_and_n_more, single_point_of_failure_finding
 from tui.status.health.findings import assess_health
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
 from tui.status.health.statements import drop_none
 from tui.status.health.verdict import verdict
 from tui.status.health.voter_checks import voters_blocking_restart
 from tui.status.state.agreement import member_agreement
-from tui.status.state.coverage import common_ring
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
-from tui.status.state.requirements import Shortfall, fault_tolerance, unmet_requirements
+from tui.status.state.requirements import UnmetRequirement, fault_tolerance, unmet_requirements
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import duration, joined, with_verb
@@ -34,18 +34,18 @@ _UNPREDICTABLE: Final = (
 """Codes of the alarms during which enough running nodes don't guarantee that requests succeed."""
 
 
-class Prediction(NamedTuple):
+class NodeStopImpact(NamedTuple):
     """The effect of stopping some nodes."""
 
     outcome: Literal["safe", "fails", "unknown"]
-    failures: list[Shortfall]
+    failures: list[UnmetRequirement]
     failovers: list[str]
     """The subjects that would be interrupted until another node has taken over."""
     unverified: list[SkippedCheck]
     """The reasons why the outcome is unknown."""
 
 
-def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Prediction:
+def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]) -> NodeStopImpact:
     """Return what would fail if the `stopped` nodes stopped now."""
     assessment = assess_health(view, now)
     evidence, unknown = assessment.evidence, list(assessment.unverified)
@@ -61,12 +61,14 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
         if not evidence.members:
             reasons.append("the members are unknown")
         elif {*evidence.members} <= {*stopped}:
-            return Prediction("fails", [Shortfall(Requirement("data", "all requests", ()))], [], [])
+            return NodeStopImpact(
+                "fails", [UnmetRequirement(Requirement("data", "all requests", ()))], [], []
+            )
         unknown = [
             SkippedCheck("the remaining nodes", uncapitalize(r, view.nodes)) for r in reasons
         ]
     outcome = "unknown" if unknown else "fails" if failures else "safe"
-    return Prediction(outcome, failures, failovers, unknown)
+    return NodeStopImpact(outcome, failures, failovers, unknown)
 
 
 def serves_despite_failures(view: ClusterView, now: int) -> bool:
@@ -86,12 +88,12 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
 def restart_warnings(view: ClusterView, now: int) -> list[str]:
     """Return the reasons why stopping a node might be unsafe, although waiting wouldn't help."""
     assessment = assess_health(view, now)
-    fragile = drop_none(describe_single_points_of_failure(assessment.evidence))
+    fragile = drop_none(single_point_of_failure_finding(assessment.evidence))
     texts = (*(finding.impact for finding in fragile), *map(skipped_text, assessment.unverified))
     return [f"{text}." for text in texts]
 
 
-def restart_wait_reason(view: ClusterView, now: int) -> str:
+def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     """Return the reason why a rolling restart must wait, or an empty string if there is nothing
     to wait for.
 
@@ -105,7 +107,7 @@ def restart_wait_reason(view: ClusterView, now: int) -> str:
     if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
         return verdict(view, now).full_text
     if operations := fault_tolerance(assess_health(view, now).evidence).operations:
-        return f"In progress: {format_first_and_count(operations)}."
+        return f"In progress: {format_first_and_n_more(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
     membership = member_agreement(view, now)
@@ -115,14 +117,14 @@ def restart_wait_reason(view: ClusterView, now: int) -> str:
     members = [
         n for n in view.nodes.values() if membership.majority_state(n.name) is not MemberState.LEFT
     ]
-    ring = common_ring(view.nodes, now)
+    ring = most_common_ring(view.nodes, now)
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
     return ""
 
 
-def delayed_hints_wait_reason(view: ClusterView, now: int, failed_at: TimeUs) -> str:
+def reason_to_wait_for_hints(view: ClusterView, now: int, failed_at: TimeUs) -> str:
     """Return the reason to wait for hints that an external system doesn't list yet, or an empty
     string. `failed_at` is the last time at which the cluster had a problem, or 0.
     """

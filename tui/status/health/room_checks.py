@@ -14,7 +14,7 @@ from cluster.values.room_jobs import escape_unprintable
 from cluster.values.snapshot import RoomCode
 from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.health.statements import drop_none
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import MemberViews
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -27,7 +27,7 @@ ERROR_MAX: Final = 200
 _RoomCodeByNode = dict[NodeId, RoomCode]
 
 
-def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
+def check_room_code(view: ClusterView, membership: MemberViews) -> list[Finding]:
     """Check the application code that defines rooms on each live node, and return an alarm for each
     problem, such as differing versions.
     """
@@ -37,9 +37,9 @@ def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     return drop_none(
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
-        _quarantine_alarm(reports),
-        _missing_file_alarm(reports),
-        _file_mismatch_alarm(reports),
+        _quarantined_rooms_alarm(reports),
+        _missing_rooms_file_alarm(reports),
+        _rooms_file_mismatch_alarm(reports),
     )
 
 
@@ -47,7 +47,7 @@ def _can_run_all_rooms(reports: _RoomCodeByNode) -> bool:
     return not any(code.unrunnable_count for code in reports.values())
 
 
-def _missing_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
+def _missing_rooms_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
     names = sorted_nodes(name for name, code in reports.items() if not code.digest)
     loaded = sorted_nodes(name for name, code in reports.items() if code.digest)
     if not names or not loaded:
@@ -67,7 +67,7 @@ def _missing_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
     )
 
 
-def _file_mismatch_alarm(reports: _RoomCodeByNode) -> Finding | None:
+def _rooms_file_mismatch_alarm(reports: _RoomCodeByNode) -> Finding | None:
     """Return an alarm for the nodes whose rooms file differs from the most common version."""
     versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
     counts = Counter(versions.values())
@@ -109,7 +109,7 @@ def _missing_room_kind_alarm(reports: _RoomCodeByNode) -> Finding | None:
     )
 
 
-def _quarantine_alarm(reports: _RoomCodeByNode) -> Finding | None:
+def _quarantined_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.quarantined_count}
     if not affected:
         return None

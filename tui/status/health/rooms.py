@@ -15,7 +15,7 @@ from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import Agreement, is_live, member_agreement, split_sides
+from tui.status.state.agreement import MemberViews, is_live, member_agreement, split_sides
 from tui.status.state.coverage import is_serving
 from tui.status.text.event_log import recovery_time_text
 from tui.view.format import Tone, counted, duration, joined
@@ -24,7 +24,7 @@ from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 
-def can_host_rooms(node: NodeView | None, now: int, membership: Agreement) -> bool:
+def can_host_rooms(node: NodeView | None, now: int, membership: MemberViews) -> bool:
     """Return whether the rooms that a node last reported are presumed to be running.
 
     A node that is disconnected from the dashboard is presumed to run unless its peers suspect it.
@@ -34,7 +34,7 @@ def can_host_rooms(node: NodeView | None, now: int, membership: Agreement) -> bo
     return is_live(node, now) or (not node.connected and is_serving(node, membership))
 
 
-def room_host_liveness(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, bool]:
+def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> dict[NodeId, bool]:
     """Return, for each node that hosts or has hosted a room, whether its rooms are presumed to be
     running.
     """
@@ -70,7 +70,7 @@ NAMED_MAX: Final = 2
 _TONES: Final[tuple[Tone, ...]] = ("plain", "good", "warn", "bad")
 
 
-class RoomsCheck(Struct, frozen=True):
+class RoomsHealth(Struct, frozen=True):
     """The result of checking that every room runs exactly once."""
 
     total: int
@@ -90,10 +90,10 @@ class RoomsCheck(Struct, frozen=True):
         return not (self.duplicated or self.failed or self.waiting)
 
 
-_CHECK_CACHE: Final = IdentityCache[RoomsCheck](8)
+_CHECK_CACHE: Final = IdentityCache[RoomsHealth](8)
 
 
-def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
+def check_rooms(view: ClusterView, now: int) -> RoomsHealth:
     """Check that every room runs exactly once. The result is cached, because each frame needs it
     several times.
     """
@@ -102,7 +102,7 @@ def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
     )
 
 
-def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> RoomsCheck:
+def _check_all_rooms(view: ClusterView, now: int, membership: MemberViews) -> RoomsHealth:
     rooms = view.rooms
     alive = room_host_liveness(view, now, membership)
     down = {name for name, counts in alive.items() if rooms.instance_counts[name] and not counts}
@@ -125,7 +125,7 @@ def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> Room
             waiting.append(room.name)
             longest = max(longest, now - _room_down_since_us(view, room, alive))
     running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
-    return RoomsCheck(
+    return RoomsHealth(
         len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
     )
 
@@ -183,16 +183,16 @@ def add_room_findings(
     Room problems follow the main message. If the rooms are healthy but the cluster is not, the
     message about rooms comes last.
     """
-    statements = describe_room_health(view, now)
+    statements = room_health_findings(view, now)
     if not statements:
-        healthy = _describe_healthy_rooms(view, now)
+        healthy = _healthy_rooms_findings(view, now)
         return tone, [*clauses[:1], *healthy, *clauses[1:]] if tone == "good" else clauses + healthy
     rooms = [clause for _, clause in statements]
     worst: Tone = max([tone, *(clause_tone for clause_tone, _ in statements)], key=_TONES.index)
     return worst, [*clauses[:1], *rooms, *clauses[1:]]
 
 
-def describe_room_health(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
+def room_health_findings(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
     """Return messages about room problems and recoveries, each with its severity, most severe
     first.
     """
@@ -201,20 +201,20 @@ def describe_room_health(view: ClusterView, now: int) -> list[tuple[Tone, Findin
     check = check_rooms(view, now)
     statements: list[tuple[Tone, Finding]] = []
     if check.failed:
-        statements.append(("bad", _describe_quarantined_rooms(check)))
+        statements.append(("bad", _quarantined_rooms_finding(check)))
     if check.duplicated:
-        statements.append(_describe_duplicates(view, now, check))
+        statements.append(_duplicate_rooms_finding(view, now, check))
     recovery = None if split_sides(view, now) else _latest_recovery(view, now)
     if recovery is not None and not recovery.ended:
-        statements.append(("warn", _describe_recovery_progress(recovery)))
+        statements.append(("warn", _recovery_progress_finding(recovery)))
     elif check.waiting and check.waited_us >= WAITS_US:
-        statements.append(_describe_down_rooms(check))
+        statements.append(_down_rooms_finding(check))
     if statements:
         return statements
-    return [("good", _describe_finished_recovery(recovery))] if recovery is not None else []
+    return [("good", _finished_recovery_finding(recovery))] if recovery is not None else []
 
 
-def _describe_healthy_rooms(view: ClusterView, now: int) -> list[Finding]:
+def _healthy_rooms_findings(view: ClusterView, now: int) -> list[Finding]:
     """Return a status message saying that all rooms are running. The list is empty if there are no
     rooms, or if any room has a problem.
     """
@@ -249,14 +249,16 @@ def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
     )
 
 
-def _describe_quarantined_rooms(check: RoomsCheck) -> Finding:
+def _quarantined_rooms_finding(check: RoomsHealth) -> Finding:
     text = short = f"{counted(len(check.failed), 'room is', 'rooms are')} quarantined"
     if len(check.failed) <= NAMED_MAX:
         text = f"{', '.join(check.failed)} {'is' if len(check.failed) == 1 else 'are'} quarantined"
     return info_finding("rooms-given-up", text, short)
 
 
-def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tuple[Tone, Finding]:
+def _duplicate_rooms_finding(
+    view: ClusterView, now: int, check: RoomsHealth
+) -> tuple[Tone, Finding]:
     count_text = counted(len(check.duplicated), "room")
     if split_sides(view, now):
         text = f"{counted(len(check.duplicated), 'room runs', 'rooms run')} on both sides"
@@ -269,7 +271,7 @@ def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tupl
     return "bad", info_finding("rooms-run-twice", text, short, subcode="one", nodes=hosts)
 
 
-def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
+def _recovery_progress_finding(recovery: RoomsRecovery) -> Finding:
     name, served = recovery.node, len(recovery.times)
     rooms = counted(recovery.rooms, "room")
     if not served:
@@ -279,7 +281,7 @@ def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
     return info_finding("rooms-recovering", text, subcode="some-running", nodes=[name])
 
 
-def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
+def _finished_recovery_finding(recovery: RoomsRecovery) -> Finding:
     rooms = counted(recovery.rooms, "room")
     prefix = f"{recovery.node}'s {rooms} restarted after"
     return info_finding(
@@ -290,7 +292,7 @@ def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
     )
 
 
-def _describe_down_rooms(check: RoomsCheck) -> tuple[Tone, Finding]:
+def _down_rooms_finding(check: RoomsHealth) -> tuple[Tone, Finding]:
     subject = counted(len(check.waiting), "room has", "rooms have")
     tone: Tone = "bad" if check.waited_us >= TOO_LONG_US else "warn"
     age = duration(check.waited_us)

@@ -15,7 +15,7 @@ from msgspec import Struct
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import Agreement, NodeGroups
+from tui.status.state.agreement import MemberViews, NodeGroups
 from tui.view.format import StatusLine, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -85,7 +85,7 @@ def lone_node_secret_mismatch(view: ClusterView, now: int) -> Finding | None:
 
 
 def find_secret_mismatch(
-    view: ClusterView, membership: Agreement, now: int
+    view: ClusterView, membership: MemberViews, now: int
 ) -> SecretMismatch | None:
     """Find the nodes that are cut off from the cluster because they use a different secret. Return
     None if there are no such nodes.
@@ -118,7 +118,7 @@ def find_secret_mismatch(
     )
 
 
-def _group_by_rejected_secret(view: ClusterView, membership: Agreement, now: int) -> NodeGroups:
+def _group_by_rejected_secret(view: ClusterView, membership: MemberViews, now: int) -> NodeGroups:
     """Return the nodes that can't rejoin because their packets are rejected, and the other nodes,
     largest group first. Such a node isn't part of a split until it has suspected its peers.
     """

@@ -12,7 +12,7 @@ from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from tui.status.health.incidents import refuses_connections, undetected_failure_text
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import MemberViews
 from tui.status.state.system import engine_info
 from tui.view.format import Tone, counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -21,14 +21,14 @@ NOTICING_US: Final = 30_000_000
 """Time without a suspicion after which a node that refuses connections is probably healthy."""
 
 
-def describe_silent_nodes(
-    view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
+def silent_nodes_finding(
+    view: ClusterView, now: int, membership: MemberViews, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     """Describe nodes that don't report to the dashboard although their peers consider them alive.
     Return the severity and the message.
     """
     if engine_info(view) is not None:
-        return _describe_silent_external(view, now, membership, silent)
+        return _silent_external_nodes_finding(view, now, membership, silent)
     peers = f"according to {singular_or_plural(silent, 'its', 'their')} peers"
     alive = f"{with_verb(silent, 'is', 'are')} alive {peers}"
     if any(not view.nodes[name].connected for name in silent):
@@ -42,8 +42,8 @@ def describe_silent_nodes(
     return "warn", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
 
-def _describe_silent_external(
-    view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
+def _silent_external_nodes_finding(
+    view: ClusterView, now: int, membership: MemberViews, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     observers = membership.observers
     total = len(observers) + len(silent)
@@ -93,7 +93,7 @@ def _silence_warning(
     return "warn", info_finding("node-silent", text, symptom, subcode=subcode, nodes=nodes)
 
 
-def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
+def peerless_node_finding(view: ClusterView, name: NodeId) -> Finding:
     """Return a message about a node that knows no peers.
 
     A node of an external system is described as disconnected unless it is a master.

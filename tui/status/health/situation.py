@@ -17,23 +17,23 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.health.checks import nodes_with_failing_api, nodes_with_minority_ring, ring_digests
 from tui.status.health.incidents import (
-    describe_incident,
-    describe_network_split,
-    describe_one_way_cuts,
-    describe_request_rate,
-    describe_transfers,
     down_since_first_poll,
     has_failed_again,
+    incident_findings,
+    netsplit_findings,
+    one_way_link_cuts_finding,
+    partition_transfers_finding,
     refuses_connections,
+    request_rate_finding,
     split_sides_text,
 )
 from tui.status.health.masters import (
-    describe_master_agreement,
-    describe_master_health,
-    describe_replica_layout,
+    agreed_master_finding,
+    master_health_findings,
+    replica_layout_finding,
 )
 from tui.status.health.secrets import lone_node_secret_mismatch
-from tui.status.health.silent_nodes import describe_lone_node, describe_silent_nodes
+from tui.status.health.silent_nodes import peerless_node_finding, silent_nodes_finding
 from tui.status.health.statements import (
     drop_none,
     info_finding,
@@ -41,7 +41,7 @@ from tui.status.health.statements import (
     reword_alarm,
 )
 from tui.status.state.agreement import (
-    Agreement,
+    MemberViews,
     NodeGroups,
     is_live,
     is_node_monitored,
@@ -49,9 +49,9 @@ from tui.status.state.agreement import (
 )
 from tui.status.state.coverage import (
     ReplicaShortfall,
-    common_ring,
     is_serving,
     masters_without_replica,
+    most_common_ring,
     worst_replica_shortfall,
 )
 from tui.status.state.masters import architecture_of
@@ -59,7 +59,7 @@ from tui.status.state.observed import is_adapter_detached
 from tui.status.state.placement import ring_health
 from tui.status.state.system import dead_node_label, engine_info, nodes_not_replicating
 from tui.status.text.event_log import fault_text, member_status_text
-from tui.status.text.external_systems import recent_starts_text
+from tui.status.text.external_systems import recently_started_nodes_text
 from tui.status.text.incident_summary import incident_state_label
 from tui.view.format import (
     Tone,
@@ -88,14 +88,14 @@ LINKS_MISSING: Final = "links-missing"
 _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
-class VerdictContext(NamedTuple):
+class HealthContext(NamedTuple):
     """The inputs for building the cluster's health summary: the cluster view, and values that are
     precomputed from it.
     """
 
     view: ClusterView
     now: int
-    membership: Agreement
+    membership: MemberViews
     counts: tuple[int, ...]
     """The number of partitions for each number of serving owners."""
     gone: tuple[NodeId, ...]
@@ -108,32 +108,34 @@ class VerdictContext(NamedTuple):
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
-def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding]]:
+def main_health_findings(context: HealthContext) -> tuple[Tone, list[Finding]]:
     """Return the severity of the cluster's situation and the main messages that describe it."""
     view, now = context.view, context.now
     if is_adapter_detached(view):  # The adapter's finding explains why.
         return "warn", []
     if no_reports := context.find_alarm("no-reports"):
-        return _describe_no_reports(context, no_reports)
+        return _no_node_reporting_findings(context, no_reports)
     if unconnected := context.find_alarm("no-peers"):
         return "warn", [unconnected]
     if secret := context.find_alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
     unlinked = {name for t in view.adapter_findings if t.code == LINKS_MISSING for name in t.nodes}
-    if not unlinked and (forming := describe_startup(context)):
-        late = describe_absent_nodes(context)
+    if not unlinked and (forming := cluster_startup_finding(context)):
+        late = absent_nodes_finding(context)
         return (
-            ("warn", drop_none(late, describe_replicas(context))) if late else ("plain", [forming])
+            ("warn", drop_none(late, live_replicas_finding(context)))
+            if late
+            else ("plain", [forming])
         )
-    master_result = describe_master_health(view, now, context.membership)
+    master_result = master_health_findings(view, now, context.membership)
     if master_result is not None:
         tone, clauses = master_result
         return tone, drop_none(
-            *clauses, describe_replicas(context), describe_request_rate(view, now)
+            *clauses, live_replicas_finding(context), request_rate_finding(view, now)
         )
     split = split_sides(view, now) or _asymmetric_split_groups(context.membership)
     if split:
-        return "bad", describe_network_split(view, now, split)
+        return "bad", netsplit_findings(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
     # The adapter reports members that never responded. No node has declared them dead.
     away = (name for t in view.adapter_findings if t.code == "member-away" for name in t.nodes)
@@ -147,19 +149,19 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
     # A node's own failure comes before a split that isn't detected yet, or that is healed.
     open_incidents = [i for i in open_incidents if not i.sides] or open_incidents
     if len(open_incidents) > 1:
-        return _describe_several_incidents(context, open_incidents)
+        return _multi_incident_findings(context, open_incidents)
     if open_incidents:
-        tone, clauses = describe_incident(
+        tone, clauses = incident_findings(
             view, now, context.membership, open_incidents[0], context.gone
         )
         if _has_keys_at_risk(context):
             tone = "bad"
-        clauses = drop_none(describe_one_way_cuts(view), *clauses)
+        clauses = drop_none(one_way_link_cuts_finding(view), *clauses)
         return tone, _add_replica_finding(context, clauses)
-    return _describe_steady_state(context)
+    return _steady_state_findings(context)
 
 
-def _asymmetric_split_groups(membership: Agreement) -> NodeGroups:
+def _asymmetric_split_groups(membership: MemberViews) -> NodeGroups:
     """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
     none.
 
@@ -174,7 +176,9 @@ def _asymmetric_split_groups(membership: Agreement) -> NodeGroups:
 # --- no open incident ----------------------------------------------------------------------------
 
 
-def _describe_no_reports(context: VerdictContext, alarm: Finding) -> tuple[Tone, list[Finding]]:
+def _no_node_reporting_findings(
+    context: HealthContext, alarm: Finding
+) -> tuple[Tone, list[Finding]]:
     """Describe a cluster in which no node reports, because it is either starting or down."""
     nodes = context.view.nodes.values()
     if not nodes:
@@ -191,7 +195,7 @@ def _describe_no_reports(context: VerdictContext, alarm: Finding) -> tuple[Tone,
     return "bad", [reword_alarm(alarm, text, f"No node has reported for {age}")]
 
 
-def describe_startup(context: VerdictContext) -> Finding | None:
+def cluster_startup_finding(context: HealthContext) -> Finding | None:
     """Return the progress of a cluster that is forming, or None if it has formed.
 
     In an external system only reachable nodes count, because an unreachable one might not be new.
@@ -231,11 +235,11 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     complete = complete and not is_setting_up
     if complete or now - first > FRESH_US:
         return None
-    return _describe_join_progress(context, nodes, met)
+    return _join_progress_finding(context, nodes, met)
 
 
-def _describe_join_progress(
-    context: VerdictContext, nodes: list[NodeView], connected: list[NodeView]
+def _join_progress_finding(
+    context: HealthContext, nodes: list[NodeView], connected: list[NodeView]
 ) -> Finding | None:
     """Describe the progress of a cluster's startup. `connected` lists the nodes that have discovered a
     peer.
@@ -251,9 +255,7 @@ def _describe_join_progress(
         text = f"{short}; the cluster is waiting for {joined(missing)}"
         return info_finding("nodes-starting", text, short, subcode="joining", nodes=missing)
     if any(peer.name != n.name and peer.name not in n.beliefs for n in connected for peer in nodes):
-        text = (
-            f"{joined_text}; every member is known to {context.membership.agreeing_count} of them"
-        )
+        text = f"{joined_text}; every member is known to {context.membership.agreeing_node_count} of them"
         return info_finding("nodes-starting", text, joined_text, subcode="meeting")
     if not context.membership.all_agree:
         return None
@@ -267,7 +269,7 @@ def _describe_join_progress(
     return info_finding("nodes-starting", text, short, subcode="settling")
 
 
-def describe_absent_nodes(context: VerdictContext) -> Finding | None:
+def absent_nodes_finding(context: HealthContext) -> Finding | None:
     """Return a message about nodes that didn't come back when the cluster was restarted. It appears
     only after the other nodes have joined.
     """
@@ -286,7 +288,7 @@ def describe_absent_nodes(context: VerdictContext) -> Finding | None:
     return info_finding("nodes-not-back", text, short, nodes=missing)
 
 
-def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]]:
+def _steady_state_findings(context: HealthContext) -> tuple[Tone, list[Finding]]:
     """Describe a cluster that has no ongoing failure. The messages can cover membership agreement,
     partition transfers, nodes that don't report, or the latest recovery.
     """
@@ -298,31 +300,31 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
         if not is_live(n, now) and membership.majority_state(n.name) is MemberState.ALIVE
         and is_node_monitored(view, n.name)
     ]  # fmt: skip
-    owners, rates = describe_replicas(context), describe_request_rate(context.view, context.now)
+    owners, rates = live_replicas_finding(context), request_rate_finding(context.view, context.now)
     filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
     if not membership.all_agree:
-        return "warn", drop_none(*_describe_disagreement(context), owners, rates)
+        return "warn", drop_none(*_membership_mismatch_findings(context), owners, rates)
     if failing := context.find_alarm("http-fails"):
         return "bad", drop_none(_append_available_nodes(context, failing), owners, rates)
-    agree = _describe_agreement(context)
-    cut = _describe_link_fault(context)
+    agree = _membership_agreement_finding(context)
+    cut = _link_fault_finding(context)
     if cut:
         return "warn", drop_none(cut, agree, owners, rates)
     if filling and not any(refuses_connections(view, name) for name in silent):
-        clause = describe_transfers(filling)
+        clause = partition_transfers_finding(filling)
         return "warn", drop_none(
             agree, clause, None if _all_owners_serve(context) else owners, rates
         )
     if silent:
-        tone, clause = describe_silent_nodes(view, now, membership, silent)
+        tone, clause = silent_nodes_finding(view, now, membership, silent)
         return tone, drop_none(clause, owners, rates)
-    if stopped := _unsampled_stopped_nodes(context):
+    if stopped := _stopped_nodes_without_reports(context):
         text = f"{with_verb(stopped, 'has', 'have')} stopped"
         long = f"{text}, and no sampled node has noticed yet"
         clause = info_finding("node-silent", long, text, subcode="unsampled", nodes=stopped)
         return "warn", drop_none(clause, owners, rates)
     if last is not None and _is_latest_cluster_change(context, last):
-        _, clauses = describe_incident(
+        _, clauses = incident_findings(
             view, now, membership, _choose_incident_to_report(view, last), context.gone
         )
         return "good", drop_none(*clauses, owners, rates)
@@ -332,7 +334,7 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     return tone, drop_none(agree, owners, rates)
 
 
-def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
+def _stopped_nodes_without_reports(context: HealthContext) -> list[NodeId]:
     """Return the stopped nodes that have no incident yet, because they never reported."""
     return [
         name for name, node in context.view.nodes.items()
@@ -341,7 +343,7 @@ def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
     ]  # fmt: skip
 
 
-def _is_latest_cluster_change(context: VerdictContext, incident: Incident) -> bool:
+def _is_latest_cluster_change(context: HealthContext, incident: Incident) -> bool:
     """Return whether an incident ended recently and no membership change has happened since."""
     if not incident.ended or not 0 <= context.now - incident.ended < RECOVERED_US:
         return False
@@ -368,7 +370,7 @@ def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
     )
 
 
-def _append_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
+def _append_available_nodes(context: HealthContext, alarm: Finding) -> Finding:
     """Add advice to the alarm about failing HTTP APIs. The advice names the nodes that clients can
     use instead.
     """
@@ -379,7 +381,7 @@ def _append_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
     return reword_alarm(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
-def _recently_started_nodes(context: VerdictContext) -> list[NodeId]:
+def _recently_started_nodes(context: HealthContext) -> list[NodeId]:
     """Return the nodes that recently joined a running cluster, or that restarted before their
     absence was detected.
     """
@@ -395,7 +397,7 @@ def _recently_started_nodes(context: VerdictContext) -> list[NodeId]:
     ]  # fmt: skip
 
 
-def _describe_agreement(context: VerdictContext) -> Finding:
+def _membership_agreement_finding(context: HealthContext) -> Finding:
     view, now, membership = context.view, context.now, context.membership
     live = len(membership.observers)
     away = {
@@ -405,7 +407,7 @@ def _describe_agreement(context: VerdictContext) -> Finding:
     left = [name for name, state in away.items() if state is MemberState.LEFT]
     left = [name for name in left if _state_changed_recently(context, name)]
     if live == 1 and len(view.nodes) == 1:
-        return describe_lone_node(view, membership.observers[0])
+        return peerless_node_finding(view, membership.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
     sample = view.sample
     if sample is not None:
@@ -423,38 +425,36 @@ def _describe_agreement(context: VerdictContext) -> Finding:
     external = engine_info(view) is not None
     if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
-        text = recent_starts_text(view, new, now) if external else started
+        text = recently_started_nodes_text(view, new, now) if external else started
         return after(text, "node-started", new)
     if removed:
         text = f"{with_verb(removed, 'was', 'were')} removed from the ring"
         return after(text, "node-removed", removed)
     if architecture_of(view) != "masterless":
-        return describe_master_agreement(view, now, membership) or info_finding(
-            "nodes-agree", nodes
-        )
+        return agreed_master_finding(view, now, membership) or info_finding("nodes-agree", nodes)
     return info_finding("nodes-agree", nodes)
 
 
-def _state_changed_recently(context: VerdictContext, name: NodeId) -> bool:
+def _state_changed_recently(context: HealthContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
     beliefs = [n.beliefs[name] for n in context.view.nodes.values() if name in n.beliefs]
     return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
-def _all_owners_serve(context: VerdictContext) -> bool:
+def _all_owners_serve(context: HealthContext) -> bool:
     """Return whether every member of the ring that is present in the cluster view is serving."""
-    nodes, ring = context.view.nodes, common_ring(context.view.nodes, context.now)
+    nodes, ring = context.view.nodes, most_common_ring(context.view.nodes, context.now)
     return not ring or all(
         is_serving(nodes[n], context.membership) for n in ring.members if n in nodes
     )
 
 
-def _describe_link_fault(context: VerdictContext) -> Finding | None:
+def _link_fault_finding(context: HealthContext) -> Finding | None:
     """Describe an injected network fault that has not yet caused any node to be suspected."""
     faults = [f for f in context.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
-    if one_way := describe_one_way_cuts(context.view):
+    if one_way := one_way_link_cuts_finding(context.view):
         return one_way
     fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))
     age = duration(context.now - fault.at)
@@ -469,14 +469,14 @@ def _describe_link_fault(context: VerdictContext) -> Finding | None:
     return info_finding("links-cut", long, text, subcode=fault.kind)
 
 
-def _describe_disagreement(context: VerdictContext) -> list[Finding]:
+def _membership_mismatch_findings(context: HealthContext) -> list[Finding]:
     """Describe membership views that differ only because an update is still spreading."""
     membership = context.membership
     disputed = (each for each in membership.subjects.values() if each.since)
     subject = max(disputed, key=lambda each: (len(each.late), each.since), default=None)
     live = len(membership.observers)
     agreeing = info_finding(
-        "views-agreeing", f"{membership.agreeing_count} of {live} membership views agree"
+        "views-agreeing", f"{membership.agreeing_node_count} of {live} membership views agree"
     )
     if subject is None or subject.newest is None:
         return [agreeing]
@@ -490,35 +490,35 @@ def _describe_disagreement(context: VerdictContext) -> list[Finding]:
 # --- effect on the data --------------------------------------------------------------------------
 
 
-def replica_shortfall(context: VerdictContext) -> ReplicaShortfall | None:
+def replica_shortfall(context: HealthContext) -> ReplicaShortfall | None:
     return worst_replica_shortfall(context.view.nodes, context.membership, context.now)
 
 
-def _has_keys_at_risk(context: VerdictContext) -> bool:
+def _has_keys_at_risk(context: HealthContext) -> bool:
     """Return whether some replicated keys have at most one available replica."""
     lacking = replica_shortfall(context)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
 
-def _add_replica_finding(context: VerdictContext, findings: list[Finding]) -> list[Finding]:
+def _add_replica_finding(context: HealthContext, findings: list[Finding]) -> list[Finding]:
     """Insert the message about available replicas into the list of status messages.
 
     The message comes first if keys are at risk. Otherwise it precedes the message about pending
     hints.
     """
     if _has_keys_at_risk(context):
-        return drop_none(describe_replicas(context), *findings)
+        return drop_none(live_replicas_finding(context), *findings)
     hints = [finding for finding in findings if finding.code == "hints-waiting"]
     others = [finding for finding in findings if finding not in hints]
-    return drop_none(*others, describe_replicas(context), *hints)
+    return drop_none(*others, live_replicas_finding(context), *hints)
 
 
-def describe_replicas(context: VerdictContext) -> Finding | None:
+def live_replicas_finding(context: HealthContext) -> Finding | None:
     """Return how many replicas of the keys are available."""
     if architecture_of(context.view) != "masterless":
-        return describe_replica_layout(context.view, context.now, context.membership)
+        return replica_layout_finding(context.view, context.now, context.membership)
     view, membership = context.view, context.membership
-    ring = common_ring(view.nodes, context.now)
+    ring = most_common_ring(view.nodes, context.now)
     if not context.counts or ring is None:
         return None
     lacking = replica_shortfall(context)
@@ -528,10 +528,10 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
         text = f"The split divides {format_ring_share(ring, divided)}"
         return info_finding("replicas-reduced", text, subcode="divided")
     if lacking is None:
-        return _describe_full_replication(ring)
+        return _full_replication_finding(ring)
     count, least, wanted = lacking
     if least and _is_rebalancing(context):
-        return describe_transfers([view.nodes[name] for name in membership.observers])
+        return partition_transfers_finding([view.nodes[name] for name in membership.observers])
     noun = "node" if ring.led else "replica"  # "Replica" would exclude a partition's master.
     share = format_ring_share(ring, count)
     is_single = count == 1 and not ring.slots
@@ -553,7 +553,7 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     )
 
 
-def _is_rebalancing(context: VerdictContext) -> bool:
+def _is_rebalancing(context: HealthContext) -> bool:
     """Return whether replicas are missing only because they are moving, and nothing has failed."""
     view = context.view
     return (
@@ -564,7 +564,7 @@ def _is_rebalancing(context: VerdictContext) -> bool:
     )
 
 
-def _describe_full_replication(ring: RingTable) -> Finding:
+def _full_replication_finding(ring: RingTable) -> Finding:
     """Return the status message for a ring whose replicas are all available."""
     sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
     if sizes == [1]:
@@ -583,7 +583,7 @@ def _describe_full_replication(ring: RingTable) -> Finding:
     return info_finding("replicas-available", f"Every key has {most} of {most} replicas", short)
 
 
-def _writes_succeed(context: VerdictContext, live_replicas: int) -> bool:
+def _writes_succeed(context: HealthContext, live_replicas: int) -> bool:
     """Return whether writes are known to work with this number of replicas. The replicas must form
     a quorum, and the workload's latest writes must all have succeeded.
     """
@@ -596,8 +596,8 @@ def _writes_succeed(context: VerdictContext, live_replicas: int) -> bool:
 # --- several incidents at once -------------------------------------------------------------------
 
 
-def _describe_several_incidents(
-    context: VerdictContext, incidents: list[Incident]
+def _multi_incident_findings(
+    context: HealthContext, incidents: list[Incident]
 ) -> tuple[Tone, list[Finding]]:
     view, now, membership = context.view, context.now, context.membership
     down_again = [i.subject for i in incidents if has_failed_again(view, i, context.gone)]

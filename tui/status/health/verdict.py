@@ -17,7 +17,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.causes import SHORT_NAMES_MAX
 from tui.status.health.checks import MEMBER_STATES, member_state_text
-from tui.status.health.findings import Assessment, assess_health
+from tui.status.health.findings import HealthAssessment, assess_health
 from tui.status.health.statements import (
     REPLICA_CODES,
     info_finding,
@@ -165,11 +165,11 @@ def brief_verdict(
         extra += [
             _format_finding(view, now, f, form) for f in assessment.line if f.code == "client-rates"
         ]
-    parts = _take_fitting([*parts, *extra], form)
+    parts = _sentences_that_fit([*parts, *extra], form)
     return StatusLine(form.join(parts), assessment.tone, spans=form.finding_spans(parts))
 
 
-def _dashboard_findings(assessment: Assessment) -> list[Finding]:
+def _dashboard_findings(assessment: HealthAssessment) -> list[Finding]:
     """Return the findings to show on the dashboard. Routine messages are omitted while there is a
     problem.
     """
@@ -184,7 +184,11 @@ def _dashboard_findings(assessment: Assessment) -> list[Finding]:
 
 
 def _mention_failed_nodes(
-    view: ClusterView, now: int, assessment: Assessment, parts: list[_Sentence], form: _LineFormat
+    view: ClusterView,
+    now: int,
+    assessment: HealthAssessment,
+    parts: list[_Sentence],
+    form: _LineFormat,
 ) -> list[_Sentence]:
     """Return the parts of a status line that names a failed node. If there was no room for the
     name, the leading message is shortened, or follows the name.
@@ -209,7 +213,7 @@ def _mention_failed_nodes(
     )
 
 
-def _down_or_cut_off_label(assessment: Assessment, names: Sequence[NodeId]) -> str:
+def _down_or_cut_off_label(assessment: HealthAssessment, names: Sequence[NodeId]) -> str:
     """Return the state of absent nodes. A node that still sends reports isn't down."""
     states = {"cut off" if name in assessment.cut_off else "down" for name in names}
     return " or ".join(sorted(states, reverse=True))
@@ -242,7 +246,7 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     )
 
 
-def age_text(view: ClusterView, now: int, finding: Finding) -> str:
+def finding_age_text(view: ClusterView, now: int, finding: Finding) -> str:
     """Return how long an adapter's finding has lasted, or an empty string if it is new or undated."""
     # A problem that the first polls found can be much older than its start time says.
     is_early = 0 <= finding.since - first_poll_at(view) < FIRST_POLLS_US
@@ -259,14 +263,14 @@ def _format_finding(view: ClusterView, now: int, finding: Finding, form: _LineFo
         return _Sentence(
             finding, f"{short_text(finding) if form.brief else long_text(finding)}{form.end}"
         )
-    age = "" if form.brief else age_text(view, now, finding)
+    age = "" if form.brief else finding_age_text(view, now, finding)
     width = form.width - len(form.end)
     text, complete = fitted_text_and_is_complete(finding, width, view.nodes, age, brief=form.brief)
     return _Sentence(finding, f"{text}{form.end}", complete, view.nodes)
 
 
 def _layout_status_line(
-    view: ClusterView, now: int, assessment: Assessment, form: _LineFormat
+    view: ClusterView, now: int, assessment: HealthAssessment, form: _LineFormat
 ) -> list[_Sentence]:
     """Return the parts of the status line in the given format.
 
@@ -278,7 +282,7 @@ def _layout_status_line(
         for finding in assessment.line
         if not (form.brief and (finding.code, finding.subcode) in _WIDE_ONLY)
     ]
-    if parts and (label := _health_label(assessment)):
+    if parts and (label := _health_state_word(assessment)):
         parts[0] = parts[0]._replace(text=f"{label}: {uncapitalize(parts[0].text, view.nodes)}")
     shown = _fit_and_mention_down_nodes(parts, assessment, form, assessment.unexplained)
     replicas = [part for part in parts if part.finding.code in REPLICA_CODES]
@@ -302,7 +306,7 @@ def _layout_status_line(
     )
 
 
-def _health_label(assessment: Assessment) -> str:
+def _health_state_word(assessment: HealthAssessment) -> str:
     """Return the word that starts the verdict of a cluster without alarms, or an empty string."""
     if assessment.alarms:
         return ""
@@ -323,14 +327,14 @@ def _without_detail(part: _Sentence, form: _LineFormat) -> _Sentence:
 
 def _fit_and_mention_down_nodes(
     parts: list[_Sentence],
-    assessment: Assessment,
+    assessment: HealthAssessment,
     form: _LineFormat,
     unexplained: Sequence[Finding] = (),
 ) -> list[_Sentence]:
     """Return the messages that fit in the status line. If they don't mention every node that is
     down, a short reminder about those nodes is added.
     """
-    shown, reminded = _take_fitting(parts, form), set[NodeId]()
+    shown, reminded = _sentences_that_fit(parts, form), set[NodeId]()
     while assessment.gone:
         explaining = (part for part in shown if part in parts and part.finding not in unexplained)
         unnamed = {*assessment.gone}.difference(*(part.mentioned_nodes for part in explaining))
@@ -340,13 +344,13 @@ def _fit_and_mention_down_nodes(
         names = [name for name in assessment.gone if name in reminded]
         text = f"{with_verb(names, 'is', 'are')} still {_down_or_cut_off_label(assessment, names)}"
         reminder = _Sentence(info_finding("still-gone", text, nodes=names), f"{text}{form.end}")
-        shown = _take_fitting(
+        shown = _sentences_that_fit(
             [*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form
         )
     return shown
 
 
-def _take_fitting(parts: list[_Sentence], form: _LineFormat) -> list[_Sentence]:
+def _sentences_that_fit(parts: list[_Sentence], form: _LineFormat) -> list[_Sentence]:
     """Select the messages for the status line. The first message is always included. Each further
     message is included if it fits and adds new information.
     """
@@ -368,7 +372,7 @@ def _is_repeat_of(part: _Sentence, earlier: _Sentence) -> bool:
 
 
 def _extra_summary_sentences(
-    view: ClusterView, now: int, assessment: Assessment, shown: list[_Sentence]
+    view: ClusterView, now: int, assessment: HealthAssessment, shown: list[_Sentence]
 ) -> list[_Sentence]:
     """Return the additional messages for the full health summary. They describe the problems that
     the status line doesn't already mention.

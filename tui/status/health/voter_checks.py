@@ -14,7 +14,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import VotingState
 from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.health.statements import drop_none
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import MemberViews
 from tui.view.format import joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -49,7 +49,7 @@ class _Electorate(NamedTuple):
         return "no-spare" if self.voter_count <= self.majority_size else "copies-missing"
 
 
-def _classify_voters(view: ClusterView, membership: Agreement) -> _Electorate | None:
+def _classify_voters(view: ClusterView, membership: MemberViews) -> _Electorate | None:
     """Group the cluster's founding members by whether they can vote in elections.
 
     Return None if no node reports the founding members, or if the dashboard watches only a sample
@@ -64,7 +64,7 @@ def _classify_voters(view: ClusterView, membership: Agreement) -> _Electorate | 
     return _Electorate(reports, founders, absent, voteless)
 
 
-def _has_master(view: ClusterView, membership: Agreement) -> bool:
+def _has_master(view: ClusterView, membership: MemberViews) -> bool:
     return any(view.nodes[name].rule.leads for name in membership.observers)
 
 
@@ -72,7 +72,7 @@ def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool
     return all(view.nodes[name].started_at > now - STARTUP_US for name in names)
 
 
-def check_voters(view: ClusterView, membership: Agreement, now: int) -> list[Finding]:
+def check_voters(view: ClusterView, membership: MemberViews, now: int) -> list[Finding]:
     """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
     about who they are, or if some of them can't vote.
     """
@@ -88,7 +88,7 @@ def check_voters(view: ClusterView, membership: Agreement, now: int) -> list[Fin
     return alarms
 
 
-def voters_blocking_restart(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
+def voters_blocking_restart(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:
     """Return the founding members that a rolling restart must wait for. They must be able to vote
     again before another node is stopped.
     """
@@ -99,7 +99,9 @@ def voters_blocking_restart(view: ClusterView, membership: Agreement) -> tuple[N
     return sorted_nodes((*electorate.voteless, *(() if has_spare else electorate.absent)))
 
 
-def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
+def blocked_election_finding(
+    view: ClusterView, membership: MemberViews, now: int
+) -> Finding | None:
     """Return the reason why no election can succeed. Return None if an election can succeed or a
     master already exists.
     """

@@ -66,7 +66,7 @@ class OpinionsAboutNode(Struct, frozen=True):
         return self.holders == self.observers
 
 
-class Agreement(Struct, frozen=True):
+class MemberViews(Struct, frozen=True):
     """The result of comparing the membership views of all live observers."""
 
     observers: tuple[NodeId, ...]
@@ -97,7 +97,7 @@ class Agreement(Struct, frozen=True):
     is empty.
     """
 
-    def opinions_on_side_of(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
+    def opinions_on_netsplit_side_of(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
         """Return the membership opinions that are relevant to the named node.
 
         During a network split, these are the opinions on the node's own side, because a
@@ -109,7 +109,7 @@ class Agreement(Struct, frozen=True):
                 return columns
         return self.subjects
 
-    def nodes_on_side_of(self, name: NodeId) -> tuple[NodeId, ...]:
+    def nodes_on_netsplit_side_of(self, name: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes whose opinions determine the named node's state. Normally these are all
         live nodes. During a network split, they are the nodes on its side.
         """
@@ -124,7 +124,7 @@ class Agreement(Struct, frozen=True):
         return not self.sides and not any(self.differing.values())
 
     @property
-    def agreeing_count(self) -> int:
+    def agreeing_node_count(self) -> int:
         """Number of live observers that agree with the majority about every node.
 
         During a split, this is the size of the largest side if its members agree with each other.
@@ -158,7 +158,11 @@ class Agreement(Struct, frozen=True):
         """Return the time of the oldest update that an observer is missing, or 0 if it is up to
         date.
         """
-        since = [s.since for s in self.opinions_on_side_of(observer).values() if observer in s.late]
+        since = [
+            s.since
+            for s in self.opinions_on_netsplit_side_of(observer).values()
+            if observer in s.late
+        ]
         return min(since, default=0)
 
     def majority_state(self, name: NodeId) -> MemberState | None:
@@ -169,18 +173,18 @@ class Agreement(Struct, frozen=True):
         """
         if name in self.isolated:
             return MemberState.ALIVE
-        subject = self.opinions_on_side_of(name).get(name)
+        subject = self.opinions_on_netsplit_side_of(name).get(name)
         return subject.majority.state if subject and subject.majority else None
 
 
 DEAD: Final = MemberState.DEAD
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
-_AGREEMENT_CACHE: Final = IdentityCache[Agreement](8)
+_AGREEMENT_CACHE: Final = IdentityCache[MemberViews](8)
 _OPINIONS_CACHE: Final = IdentityCache[dict[NodeId, OpinionsAboutNode]](4)
 
 
-def member_agreement(view: ClusterView, now: int) -> Agreement:
+def member_agreement(view: ClusterView, now: int) -> MemberViews:
     """Compare the membership views of all nodes. The result is cached, because each frame needs it
     many times.
     """
@@ -215,7 +219,7 @@ def live_observers(nodes: Mapping[NodeId, NodeView], now: int) -> tuple[NodeId, 
 
 def compare_member_lists(
     nodes: Mapping[NodeId, NodeView], now: int, incident_log: IncidentLog = EMPTY_INCIDENT_LOG
-) -> Agreement:
+) -> MemberViews:
     """Compare the membership views of `nodes`, without requiring a `ClusterView`.
 
     `incident_log` provides the recorded incidents and the active network faults.
@@ -236,10 +240,12 @@ def compare_member_lists(
     if healed_at and not any(suspicions.values()):
         split = ()
     cut = groups_split_by_faults(nodes, observers, incident_log.lives.faults)
-    groups = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, suspicions)
+    groups = _intersect_groupings(cut, split) or _netsplit_groups_from_suspicions(
+        nodes, observers, suspicions
+    )
     split = split and groups
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
-    return Agreement(observers, subjects, differing, split, columns, cut_off, suspicions, groups)
+    return MemberViews(observers, subjects, differing, split, columns, cut_off, suspicions, groups)
 
 
 RECENT_REPORT_US: Final = 1_000_000
@@ -304,7 +310,7 @@ def suspicions_of_running_nodes(
     return accusers_by_node
 
 
-def _groups_by_suspicion(
+def _netsplit_groups_from_suspicions(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     suspicions: Mapping[NodeId, tuple[NodeId, ...]],

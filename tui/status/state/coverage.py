@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
-from tui.status.state.agreement import Agreement, OpinionsAboutNode, is_live, member_agreement
+from tui.status.state.agreement import MemberViews, OpinionsAboutNode, is_live, member_agreement
 from tui.status.state.system import dead_node_label, engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -33,7 +33,7 @@ from tui.view.model import ClusterView, NodeView
 # Hints don't count, because they preserve writes but can't serve a partition.
 
 
-def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
+def most_common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
     """Return the hash ring that most live nodes use.
 
     If no live node has a ring, all known nodes are counted. In a tie, the ring with more members is
@@ -53,10 +53,10 @@ def ring_of_split_side(
     nodes: Mapping[NodeId, NodeView], side: Sequence[NodeId], now: int
 ) -> RingTable | None:
     """Return the hash ring that most nodes on one side of a network split use."""
-    return common_ring({name: nodes[name] for name in side}, now)
+    return most_common_ring({name: nodes[name] for name in side}, now)
 
 
-def is_serving(node: NodeView, membership: Agreement) -> bool:
+def is_serving(node: NodeView, membership: MemberViews) -> bool:
     """Return whether a node is believed to be serving requests."""
     if node.process in ("gone", "paused") or node.mute:
         return False
@@ -68,21 +68,21 @@ def is_serving(node: NodeView, membership: Agreement) -> bool:
     return 2 * subject.accusers <= subject.observers and subject.majority.state < MemberState.LEFT
 
 
-def partitions_by_replica_count(
-    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
+def live_replica_histogram(
+    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
 ) -> tuple[int, ...]:
     """Return the number of partitions with 0, 1, ... N available replicas, or an empty tuple if
     there is no ring.
     """
     return _COUNTS_BY_VIEW.get_for_all(
-        (nodes, membership), now, lambda: _partition_counts_by_replicas(nodes, membership, now)
+        (nodes, membership), now, lambda: _compute_live_replica_histogram(nodes, membership, now)
     )
 
 
-def _partition_counts_by_replicas(
-    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
+def _compute_live_replica_histogram(
+    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
 ) -> tuple[int, ...]:
-    ring = common_ring(nodes, now)
+    ring = most_common_ring(nodes, now)
     if ring is None:
         return ()
     if membership.network_groups and not ring.led:
@@ -118,14 +118,14 @@ def masters_without_replica(ring: RingTable) -> list[NodeId]:
 
 
 def worst_replica_shortfall(
-    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
+    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
 ) -> ReplicaShortfall | None:
     """Return the worst replica shortage, or None if there is no shortage or no ring.
 
     If partitions have masters, each partition is compared with its own number of owners, because
     masters can have different numbers of replicas.
     """
-    ring, counts = common_ring(nodes, now), partitions_by_replica_count(nodes, membership, now)
+    ring, counts = most_common_ring(nodes, now), live_replica_histogram(nodes, membership, now)
     if ring is None or not counts:
         return None
     if not ring.led:
@@ -149,8 +149,8 @@ def worst_replica_shortfall(
     return ReplicaShortfall(sum(alike.values()), least, max(alike))
 
 
-def serving_indexes_by_side(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
+def serving_node_indexes_by_side(
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: MemberViews
 ) -> tuple[frozenset[int], ...]:
     """Return the serving nodes on each side of a network split. Nodes are identified by their index
     in the ring's member list.
@@ -159,13 +159,15 @@ def serving_indexes_by_side(
         frozenset(
             index
             for index, name in enumerate(ring.members)
-            if name in side and _serves_on_side(nodes[name], side, membership)
+            if name in side and _serves_on_netsplit_side(nodes[name], side, membership)
         )
         for side in membership.network_groups
     )
 
 
-def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], membership: Agreement) -> bool:
+def _serves_on_netsplit_side(
+    node: NodeView, side: tuple[NodeId, ...], membership: MemberViews
+) -> bool:
     """Return whether a node serves requests on its side of a network split. A running node that is
     alone on its side counts as serving.
     """
@@ -173,7 +175,7 @@ def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], membership: Agreem
         return False
     if node.name in membership.suspicions:
         return True
-    subject = membership.opinions_on_side_of(node.name)[node.name]
+    subject = membership.opinions_on_netsplit_side_of(node.name)[node.name]
     return len(side) == 1 or 2 * subject.accusers <= subject.observers
 
 
@@ -187,9 +189,9 @@ def side_with_most_owners(
 
 
 def _replica_histogram_in_split(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: MemberViews
 ) -> tuple[int, ...]:
-    groups = serving_indexes_by_side(ring, nodes, membership)
+    groups = serving_node_indexes_by_side(ring, nodes, membership)
     filling = {
         index: frozenset(nodes[name].filling_partitions)
         for index, name in enumerate(ring.members)
@@ -352,7 +354,7 @@ def node_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
     return {name: state_of(node, membership, now) for name, node in view.nodes.items()}
 
 
-def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
+def state_of(node: NodeView, membership: MemberViews, now: int) -> NodeState:
     """Return the state to display for one node. `membership` is the precomputed comparison of all
     nodes' member lists.
     """
@@ -365,8 +367,8 @@ def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
     return replace(state, cut_off=True) if alone else state
 
 
-def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeState:
-    subject = membership.opinions_on_side_of(node.name)[node.name]
+def _observed_state(node: NodeView, membership: MemberViews, now: int) -> NodeState:
+    subject = membership.opinions_on_netsplit_side_of(node.name)[node.name]
     observer_count = membership.subjects[node.name].observers
     if node.name in membership.isolated:
         return NodeState("alive", 0, observer_count)
@@ -381,7 +383,7 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
     if newest is not None and newest.epoch > subject.majority.epoch:
         return NodeState("joining", subject.observers - len(subject.late), observer_count)
     if state is MemberState.ALIVE:
-        suspicions = _count_credible_suspicions(subject, membership)
+        suspicions = _count_unsuspected_accusers(subject, membership)
         suspects = node.engine_info is None or node.engine_info.suspects
         if suspicions and (suspects or not is_live(node, now)):
             return NodeState("suspect", suspicions, observer_count)
@@ -397,14 +399,14 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
     return NodeState(label, count, observer_count)
 
 
-def _state_if_wrongly_suspected(node: NodeView, membership: Agreement) -> StateName | None:
+def _state_if_wrongly_suspected(node: NodeView, membership: MemberViews) -> StateName | None:
     """Return the state to display for a node that is running although its peers still consider it
     failed. Return None for any other node.
     """
     if is_rejoining(node, membership):
         return "joining"
     accusers = membership.suspicions.get(node.name)
-    column = membership.opinions_on_side_of(node.name)[node.name]
+    column = membership.opinions_on_netsplit_side_of(node.name)[node.name]
     if accusers is None or column.majority is None:
         return None
     if not accusers:
@@ -415,11 +417,11 @@ def _state_if_wrongly_suspected(node: NodeView, membership: Agreement) -> StateN
     return "suspect" if partly_reachable and not is_alone else None
 
 
-def is_rejoining(node: NodeView, membership: Agreement) -> bool:
+def is_rejoining(node: NodeView, membership: MemberViews) -> bool:
     """Return whether a node has restarted while its peers still report the failure of its previous
     process.
     """
-    majority = membership.opinions_on_side_of(node.name)[node.name].majority
+    majority = membership.opinions_on_netsplit_side_of(node.name)[node.name].majority
     return (
         node.engine_info is None
         and node.name in membership.observers
@@ -430,7 +432,7 @@ def is_rejoining(node: NodeView, membership: Agreement) -> bool:
     )
 
 
-def has_left(node: NodeView, membership: Agreement) -> bool:
+def has_left(node: NodeView, membership: MemberViews) -> bool:
     """Return whether a node has left the cluster gracefully and has not rejoined."""
     if node.departed:
         return True
@@ -441,7 +443,7 @@ def has_left(node: NodeView, membership: Agreement) -> bool:
     )
 
 
-def _count_credible_suspicions(subject: OpinionsAboutNode, membership: Agreement) -> int:
+def _count_unsuspected_accusers(subject: OpinionsAboutNode, membership: MemberViews) -> int:
     """Return the number of observers that consider a node suspect or dead.
 
     Observers that are themselves suspected by the majority don't count, because an isolated node
@@ -452,14 +454,14 @@ def _count_credible_suspicions(subject: OpinionsAboutNode, membership: Agreement
         return 0
     return sum(
         1
-        for other in membership.nodes_on_side_of(subject.name)
+        for other in membership.nodes_on_netsplit_side_of(subject.name)
         if other != subject.name
         and other not in subject.late
         and membership.majority_state(other) is MemberState.ALIVE
     )
 
 
-def _state_if_unknown_to_peers(node: NodeView, membership: Agreement, now: int) -> StateName:
+def _state_if_unknown_to_peers(node: NodeView, membership: MemberViews, now: int) -> StateName:
     """Return the state of a node that is in no live node's member list. The state is derived from
     the node's process status and its own reports.
     """
@@ -472,7 +474,7 @@ def _state_if_unknown_to_peers(node: NodeView, membership: Agreement, now: int) 
     return "alive" if membership.observers == (node.name,) else "joining"
 
 
-def failed_nodes(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
+def failed_nodes(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:
     """Return the nodes that are marked as dead or removed, or whose process has exited.
 
     Running nodes and nodes that left gracefully are excluded. The process state of an external node

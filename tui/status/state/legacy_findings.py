@@ -58,7 +58,7 @@ def fault_magnitude_by_peer(fault: FaultInjected) -> tuple[tuple[NodeId, int], .
     )
 
 
-def is_legacy(finding: Finding) -> bool:
+def has_legacy_format(finding: Finding) -> bool:
     """Return whether a problem report is in the format of release 0.1, which lacks the fields that
     release 0.2 added.
     """
@@ -69,7 +69,7 @@ def upgrade_legacy(finding: Finding) -> Finding:
     """Convert a problem report from the format of release 0.1 to the current format. The old format
     encoded some flags in the impact text.
     """
-    if not is_legacy(finding):
+    if not has_legacy_format(finding):
         return finding
     # An adapter written for release 0.1 starts the impact with the current value of `ANSWERED`.
     impact = finding.impact.removeprefix(_ANSWERED).removeprefix(STILL_SERVING_PREFIX)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from cluster.analysis.masters import MasterSpan, find_open_span
+from cluster.analysis.masters import MasterSpan, find_current_master_span
 from cluster.config import ArchitectureName, TimeUs
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
@@ -50,7 +50,7 @@ def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
 
 def leading_since(view: ClusterView, name: NodeId) -> TimeUs:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = find_open_span(view.court.terms, name)
+    span = find_current_master_span(view.court.terms, name)
     return span.began if span is not None else 0
 
 

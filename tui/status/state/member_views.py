@@ -6,14 +6,14 @@ from collections import Counter
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from tui.status.state.agreement import Agreement, MemberOpinion
+from tui.status.state.agreement import MemberOpinion, MemberViews
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 _MATCHING: Final = IdentityCache[dict[NodeId, int]](8)
 
 
-def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeId, int]:
+def agreeing_peer_counts(view: ClusterView, membership: MemberViews) -> dict[NodeId, int]:
     """Return, for each reporting node, how many other reporting nodes have the same view.
 
     A node counts as alive in its own view. In a split, only nodes on the same side can match.
@@ -34,7 +34,7 @@ def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeI
 
 
 def _member_state_seen_by(
-    view: ClusterView, membership: Agreement, observer: NodeId, member: NodeId
+    view: ClusterView, membership: MemberViews, observer: NodeId, member: NodeId
 ) -> MemberOpinion | None:
     """Return the epoch and the state of member `member` according to the node `observer`. Return None
     if the member is unknown or no longer belongs to the cluster.
@@ -49,7 +49,7 @@ def _member_state_seen_by(
 
 
 def alive_votes_and_peer_count(
-    view: ClusterView, membership: Agreement, name: NodeId
+    view: ClusterView, membership: MemberViews, name: NodeId
 ) -> tuple[int, int]:
     """Return how many peers consider a node alive, as (count, total). Only peers that report to the
     dashboard are counted.

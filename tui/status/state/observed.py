@@ -23,7 +23,7 @@ from cluster.values.observed import (
     RingLayout,
     SkippedCheck,
 )
-from tui.status.state.agreement import Agreement, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import is_serving
 from tui.status.state.system import traits_of
 from tui.view.format import counted, joined
@@ -73,14 +73,14 @@ def is_adapter_detached(view: ClusterView) -> bool:
     return any(finding.code == "nobody-reports" for finding in view.adapter_findings)
 
 
-def is_route_down(view: ClusterView) -> bool:
+def is_tunnel_down(view: ClusterView) -> bool:
     """Return whether the view is old because the route to the cluster has failed."""
     return any(finding.subcode == ROUTE_FAILED for finding in view.adapter_findings)
 
 
-def live_view_time(view: ClusterView, now: int) -> TimeUs:
+def time_to_display(view: ClusterView, now: int) -> TimeUs:
     """Return the time at which to show a live view. It stands still while the route is down."""
-    return view.at if is_route_down(view) else max(now, view.at)
+    return view.at if is_tunnel_down(view) else max(now, view.at)
 
 
 # --- rings -----------------------------------------------------------------------------------------
@@ -92,7 +92,7 @@ def ring_title(ring: ObservedRing) -> str:
     return f"{ring.layout.terms.ring} {ring.names[0]}{more}"
 
 
-def agreement_text(ring: ObservedRing) -> str:
+def ring_agreement_text(ring: ObservedRing) -> str:
     """Describe how many nodes agree on a ring's most common layout, such as "2 of 3 nodes agree".
 
     Only the nodes that have the ring are counted.
@@ -134,7 +134,7 @@ class RingAvailability(NamedTuple):
     """Whether the cluster is being inspected. Otherwise, no owner counts as down."""
 
 
-def range_severity(layout: RingLayout, range_index: int, live_owners: int) -> int:
+def range_severity_level(layout: RingLayout, range_index: int, live_owners: int) -> int:
     """Return the severity level of a range that has `live_owners` owners up.
 
     The level is 2 if the range has no quorum or no live owner. Otherwise, it is 1 if some owners
@@ -192,7 +192,7 @@ _VIEWS: Final = IdentityCache[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
 
 
 def _reachable_peers_by_group(
-    view: ClusterView, membership: Agreement
+    view: ClusterView, membership: MemberViews
 ) -> dict[tuple[NodeId, ...], frozenset[NodeId]]:
     """Group the live nodes by the peers that they can reach, and return those peers for each group.
 
@@ -222,7 +222,7 @@ def _compute_availability(
 ) -> RingAvailability:
     indexes = {index for index, name in enumerate(layout.members) if name in up}
     live, lengths = tuple(map(len, map(indexes.intersection, layout.owners))), range_lengths(layout)
-    levels = [range_severity(layout, index, count) for index, count in enumerate(live)]
+    levels = [range_severity_level(layout, index, count) for index, count in enumerate(live)]
 
     def extent(values: Sequence[int], wanted: int) -> RangeCoverage:
         chosen = [length for length, value in zip(lengths, values, strict=True) if value == wanted]
@@ -349,7 +349,7 @@ def format_range(layout: RingLayout, index: int) -> str:
 # --- groups ----------------------------------------------------------------------------------------
 
 
-def group_nodes(group: ObservedGroup) -> list[NodeId]:
+def nodes_of_group(group: ObservedGroup) -> list[NodeId]:
     """Return the nodes that report a group or are listed in the group, in natural sort order."""
     names = {n for each in group.opinions for n in (*each.observers, *each.members, *each.down)}
     return sorted(names, key=natural_sort_key)

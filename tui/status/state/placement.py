@@ -12,11 +12,11 @@ from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.store.ring import Ring, key_hash, partition_of
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import MemberViews
 from tui.status.state.coverage import (
     is_serving,
     ring_of_split_side,
-    serving_indexes_by_side,
+    serving_node_indexes_by_side,
     side_with_most_owners,
 )
 from tui.status.state.system import engine_info, traits_of
@@ -56,7 +56,9 @@ def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
     return next((pair for pair in reported if pair[0]), (0, 0))
 
 
-def stranded_partitions(view: ClusterView, membership: Agreement) -> dict[NodeId, frozenset[int]]:
+def partitions_only_on_failed_nodes(
+    view: ClusterView, membership: MemberViews
+) -> dict[NodeId, frozenset[int]]:
     """Return the partitions whose new owners started empty, by the failed node that has their data.
     A node that an operator has forgotten is omitted.
     """
@@ -69,23 +71,27 @@ def stranded_partitions(view: ClusterView, membership: Agreement) -> dict[NodeId
     }
 
 
-def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> RingHealth:
+def ring_health(view: ClusterView, ring: RingTable, membership: MemberViews) -> RingHealth:
     """Rate the health of every partition by its available replicas, following the rules of
     `tui.status.state.coverage`. A partition that a split divides is never fully healthy, even if
     one side has rebuilt all its replicas.
     """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     if membership.network_groups and not ring.led:
-        groups = serving_indexes_by_side(ring, view.nodes, membership)
+        groups = serving_node_indexes_by_side(ring, view.nodes, membership)
     else:
         groups = (frozenset(index for index, node in nodes if is_serving(node, membership)),)
-    stranded = frozenset(p for each in stranded_partitions(view, membership).values() for p in each)
+    stranded = frozenset(
+        p for each in partitions_only_on_failed_nodes(view, membership).values() for p in each
+    )
     return _compute_ring_health(
         view, ring, groups, _partitions_spanning_split(view, ring, membership), stranded
     )
 
 
-def ring_health_on_side(view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]) -> RingHealth:
+def ring_health_on_netsplit_side(
+    view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]
+) -> RingHealth:
     """Rate every partition by the replicas that one side of a split can reach."""
     reachable = frozenset(index for index, name in enumerate(ring.members) if name in side)
     return _compute_ring_health(view, ring, (reachable,), frozenset(), frozenset())
@@ -126,7 +132,7 @@ def _compute_ring_health(
 
 
 def _partitions_spanning_split(
-    view: ClusterView, ring: RingTable, membership: Agreement
+    view: ClusterView, ring: RingTable, membership: MemberViews
 ) -> frozenset[int]:
     seen, divided = set[int](), set[int]()
     if membership.network_groups and not ring.led:
@@ -143,7 +149,7 @@ def _partitions_spanning_split(
 
 
 def owned_partitions(
-    view: ClusterView, ring: RingTable, membership: Agreement
+    view: ClusterView, ring: RingTable, membership: MemberViews
 ) -> dict[NodeId, frozenset[int]]:
     """Return the partitions that each member of `ring` stores. In a split, each node's partitions
     come from the ring of its own side. Don't modify the result.
@@ -180,7 +186,7 @@ def _group_partitions_by_owner(
     return dict(zip(ring.members, map(frozenset, owned), strict=True))
 
 
-class RingMove(NamedTuple):
+class RingDiff(NamedTuple):
     """The difference between two rings with different members."""
 
     joined: tuple[NodeId, ...]
@@ -195,10 +201,10 @@ class RingMove(NamedTuple):
     """The change in each member's number of replicas."""
 
 
-_MOVES: Final = IdentityCache[RingMove | None](8)
+_MOVES: Final = IdentityCache[RingDiff | None](8)
 
 
-def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingMove | None:
+def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingDiff | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
     `MOVE_SHOWN_US`. A node that has just joined has another predecessor, so the commonest is used.
     Nothing has moved if a restarted or lagging node only adopts the ring that most nodes had.
@@ -213,13 +219,13 @@ def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingMove
     return _MOVES.get_for_all((before, ring), None, lambda: _compare_rings(before, ring))
 
 
-def _compare_rings(before: RingTable, after: RingTable) -> RingMove | None:
+def _compare_rings(before: RingTable, after: RingTable) -> RingDiff | None:
     old, new = partitions_by_node(before), partitions_by_node(after)
     if old.keys() == new.keys():
         return None
     gained = [owned.difference(old.get(name, ())) for name, owned in new.items()]
     old_first, new_first = primary_partitions_by_node(before), primary_partitions_by_node(after)
-    return RingMove(
+    return RingDiff(
         joined=tuple(name for name in new if name not in old),
         left=tuple(name for name in old if name not in new),
         partitions=frozenset(p for partitions in gained for p in partitions),
@@ -269,7 +275,7 @@ def hash_tag(key: str) -> str:
     return tag if tag and closed else key
 
 
-class Location(NamedTuple):
+class PartitionLocation(NamedTuple):
     """A partition and its replicas, with the key that was looked up, if any."""
 
     partition: int
@@ -281,11 +287,13 @@ class Location(NamedTuple):
     """The key's hash slot, in a cluster that has slots."""
 
 
-def locate_partition(ring: RingTable, partition: int) -> Location:
-    return Location(partition, tuple(ring.members[owner] for owner in ring.owners[partition]))
+def locate_partition(ring: RingTable, partition: int) -> PartitionLocation:
+    return PartitionLocation(
+        partition, tuple(ring.members[owner] for owner in ring.owners[partition])
+    )
 
 
-def locate_key(view: ClusterView, ring: RingTable, key: str) -> Location | None:
+def locate_key(view: ClusterView, ring: RingTable, key: str) -> PartitionLocation | None:
     """Compute where a key is stored. Return None if the system's hash function is unknown."""
     if ring.slots and traits_of(view.nodes).crc16_slots:
         checksum = crc_hqx(hash_tag(key).encode(errors="replace"), 0)

@@ -15,20 +15,20 @@ from cluster.values.evidence import Evidence, Requirement
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
-from tui.status.state.agreement import Agreement, member_agreement
-from tui.status.state.coverage import common_ring, has_left, is_serving, refuses_writes
+from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.coverage import has_left, is_serving, most_common_ring, refuses_writes
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.view.format import counted
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
-from tui.view.ring_ranges import degraded_count_and_share
+from tui.view.ring_ranges import degraded_range_count_and_share
 
 _LAYOUTS: Final = IdentityCache[tuple[RingLayout, RingLayout]](8)
 _VOLATILE: Final = IdentityCache[Counter[NodeId]](4)
 
 
-class Shortfall(NamedTuple):
+class UnmetRequirement(NamedTuple):
     """A requirement that has too few nodes."""
 
     requirement: Requirement
@@ -37,26 +37,28 @@ class Shortfall(NamedTuple):
     fraction: float | None = None
 
 
-def unmet_requirements(evidence: Evidence, stopped: Collection[NodeId] = ()) -> list[Shortfall]:
+def unmet_requirements(
+    evidence: Evidence, stopped: Collection[NodeId] = ()
+) -> list[UnmetRequirement]:
     """Return the requirements that aren't met if the `stopped` nodes are down."""
-    found: list[Shortfall] = []
+    found: list[UnmetRequirement] = []
     for each in evidence.requirements:
         usable = {*each.nodes}.difference(stopped)
         if each.ring is None:
-            found += [Shortfall(each)] if len(usable) < each.needed else []
+            found += [UnmetRequirement(each)] if len(usable) < each.needed else []
         elif (
-            affected := degraded_count_and_share(
+            affected := degraded_range_count_and_share(
                 each.ring, {*each.ring.members} - usable, each.needed
             )
         )[0]:
-            found.append(Shortfall(each, *affected))
+            found.append(UnmetRequirement(each, *affected))
     return found
 
 
 class FaultTolerance(NamedTuple):
     """How many failures a cluster tolerates, apart from its operations in progress."""
 
-    unmet: tuple[Shortfall, ...]
+    unmet: tuple[UnmetRequirement, ...]
     single_points: tuple[NodeId, ...]
     """The nodes whose failure alone would break a requirement."""
     fragile: tuple[str, ...]
@@ -97,7 +99,7 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
     """Return the evidence about a cluster. It has no members if nothing was verified."""
     if engine_info(view) is not None:
         return view.observed.evidence or Evidence(())
-    membership, ring = member_agreement(view, now), common_ring(view.nodes, now)
+    membership, ring = member_agreement(view, now), most_common_ring(view.nodes, now)
     if ring is None or not membership.observers:
         return Evidence(())
     members = [node for node in view.nodes.values() if not has_left(node, membership)]
@@ -121,7 +123,7 @@ def _storage_requirements(
     owners = tuple(node.name for node in writable if node.name in ring.members)
     filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
     complete, moving = _LAYOUTS.get(
-        ring, filling, lambda: _complete_and_moving_layouts(ring, dict(filling))
+        ring, filling, lambda: _synced_and_in_transfer_layouts(ring, dict(filling))
     )
     leader = master[0] if master else NOBODY
     match architecture_of(view):
@@ -152,7 +154,7 @@ def _storage_requirements(
             yield Requirement("quorum", "the majority of voters", usable, needed, leader=leader)
 
 
-def _complete_and_moving_layouts(
+def _synced_and_in_transfer_layouts(
     ring: RingTable, receiving: dict[NodeId, tuple[int, ...]]
 ) -> tuple[RingLayout, RingLayout]:
     """Return the owners that have all of a partition's data: for every partition, and for the
@@ -170,7 +172,7 @@ def _complete_and_moving_layouts(
     return layout(complete), layout(moving) if receiving else RingLayout((), (), ())
 
 
-def _room_requirements(view: ClusterView, membership: Agreement) -> Iterator[Requirement]:
+def _room_requirements(view: ClusterView, membership: MemberViews) -> Iterator[Requirement]:
     """Yield a requirement for the rooms of each node. Only a checkpoint survives the node."""
     volatile = _VOLATILE.get(view.rooms.by_name, None, lambda: _count_in_memory_rooms(view))
     for name in membership.observers:

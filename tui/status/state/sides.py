@@ -16,7 +16,7 @@ from tui.view.model import ClusterView
 Service = Literal["writes", "no-quorum", "no-master"]
 
 
-class SplitSide(NamedTuple):
+class NetsplitSide(NamedTuple):
     nodes: tuple[NodeId, ...]
     ring: RingTable | None
     """The ring that most nodes of this side use."""
@@ -27,13 +27,13 @@ class SplitSide(NamedTuple):
     """Number of hints that the side holds for nodes that it can't reach."""
 
 
-def network_sides(view: ClusterView, now: int) -> list[SplitSide]:
+def network_sides(view: ClusterView, now: int) -> list[NetsplitSide]:
     """Return the sides of a split masterless cluster of any architecture, the smallest first."""
     groups = member_agreement(view, now).network_groups if engine_info(view) is None else ()
     return [_build_split_side(view, now, group) for group in sorted(groups, key=len)]
 
 
-def _build_split_side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> SplitSide:
+def _build_split_side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> NetsplitSide:
     kind = architecture_of(view)
     master = next((name for name in leaders(view, now) if name in nodes), None)
     service: Service = "writes"
@@ -42,10 +42,10 @@ def _build_split_side(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) ->
     elif kind != "masterless" and master is None:
         service = "no-master"
     hints = sum(h.count for name in nodes for h in view.nodes[name].hints if h.target not in nodes)
-    return SplitSide(nodes, ring_of_split_side(view.nodes, nodes, now), service, master, hints)
+    return NetsplitSide(nodes, ring_of_split_side(view.nodes, nodes, now), service, master, hints)
 
 
-def one_way_cuts(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
+def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
     """Return the (sender, receiver) pairs whose packets an injected fault drops, although packets
     pass in the other direction.
     """

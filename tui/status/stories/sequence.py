@@ -81,23 +81,23 @@ _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 
 
 def sequence_diagram_of(
-    story: CausalTrace, view: ClusterView, stale_read: KeyOperation | None = None
+    trace: CausalTrace, view: ClusterView, stale_read: KeyOperation | None = None
 ) -> SequenceDiagram:
     """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster.
     `stale_read` is the operation that the trace shows, if it is a stale read.
     """
-    node = view.nodes.get(story.about)
+    node = view.nodes.get(trace.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
     diagram = _DIAGRAMS.get(
-        story, (architecture, polled), lambda: _build_diagram(story, architecture, polled)
+        trace, (architecture, polled), lambda: _build_diagram(trace, architecture, polled)
     )
     if stale_read is None:
         return diagram
-    return _DIAGRAMS.get(diagram, stale_read, lambda: _mark_as_stale(diagram, stale_read))
+    return _DIAGRAMS.get(diagram, stale_read, lambda: _label_as_stale_read(diagram, stale_read))
 
 
-def _mark_as_stale(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
+def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
     """Return a diagram whose decision and response say that the read is stale, and why."""
     assert read.missed is not None
     phrase, sentence = STALE_CAUSES[read.missed.cause]
@@ -116,22 +116,22 @@ def _mark_as_stale(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiag
 
 
 def _build_diagram(
-    story: CausalTrace, architecture: ArchitectureName, is_external: bool
+    trace: CausalTrace, architecture: ArchitectureName, is_external: bool
 ) -> SequenceDiagram:
-    if story.subject == "accusation":
-        rows, roles = tuple(_failure_detection_rows(story, is_external)), {}
+    if trace.subject == "accusation":
+        rows, roles = tuple(_failure_detection_rows(trace, is_external)), {}
     else:
-        operation = _OperationRowBuilder(story, architecture)
+        operation = _OperationRowBuilder(trace, architecture)
         rows, roles = tuple(operation.build_rows()), operation.node_roles()
-    return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in story.steps))
+    return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in trace.steps))
 
 
-def has_client_request(story: CausalTrace) -> bool:
+def has_client_request(trace: CausalTrace) -> bool:
     """Return whether the trace of an operation includes the client's request. It doesn't if the
     request came through another node that did not trace it.
     """
-    kinds = {arrow.kind for arrow in story.arrows}
-    return story.subject == "operation" and (
+    kinds = {arrow.kind for arrow in trace.arrows}
+    return trace.subject == "operation" and (
         kinds.isdisjoint(_RESULTS) or not kinds.isdisjoint(_FORWARDS)
     )
 
@@ -171,18 +171,18 @@ def _annotation_row(
 class _OperationRowBuilder:
     """Builds the rows of a client operation or of a background exchange."""
 
-    def __init__(self, story: CausalTrace, architecture: ArchitectureName) -> None:
-        self._story = story
+    def __init__(self, trace: CausalTrace, architecture: ArchitectureName) -> None:
+        self._story = trace
         self._architecture = architecture
-        self._arrows = {arrow.sent: arrow for arrow in story.arrows}
-        self._has_client = has_client_request(story)
+        self._arrows = {arrow.sent: arrow for arrow in trace.arrows}
+        self._has_client = has_client_request(trace)
         self._owners: tuple[NodeId, ...] = ()
         self._hints: dict[NodeId, NodeId] = {}
-        self._coordinator = story.about
+        self._coordinator = trace.about
         self._result: OperationFinished | None = None
         self._workers: set[NodeId] = set()
         """The nodes to which the master of the architecture `primary` passed the request."""
-        for step in story.steps:
+        for step in trace.steps:
             match step.fact.payload:
                 case MessageSent(kind="forward", to=to) if architecture == "primary":
                     self._workers.add(to)
@@ -409,20 +409,20 @@ def _outcome_colour_role(result: OperationFinished) -> str:
     return "good" if result.outcome in ("ok", "absent") else "bad"
 
 
-def _failure_detection_rows(story: CausalTrace, is_external: bool) -> Iterator[SequenceRow]:
+def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[SequenceRow]:
     """Yield the rows of a sequence diagram that shows how a node's failure was detected.
 
     The rows show the first missed probe, the messages, and the first and last node to report each
     state.
     """
-    arrows = {arrow.sent: arrow for arrow in story.arrows}
+    arrows = {arrow.sent: arrow for arrow in trace.arrows}
     changes: dict[MemberState, list[Fact]] = {}
-    missed = [step for step in story.steps if isinstance(step.fact.payload, ProbeMissed)]
+    missed = [step for step in trace.steps if isinstance(step.fact.payload, ProbeMissed)]
     repeated: set[FactId] = {cause for step in missed[1:] for cause in step.causes}
-    for step in story.steps:
+    for step in trace.steps:
         if isinstance(step.fact.payload, MemberChanged):
             changes.setdefault(step.fact.payload.claim.state, []).append(step.fact)
-    for step in story.steps:
+    for step in trace.steps:
         fact = step.fact
         match fact.payload:
             case MessageSent() if fact.id not in repeated:

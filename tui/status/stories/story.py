@@ -194,9 +194,9 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
     subject: StoryKind
     about, key = root.node, ""
     if isinstance(root.payload, OperationStarted):
-        subject, key, facts = "operation", root.payload.key, _collect_effects(index, root)
+        subject, key, facts = "operation", root.payload.key, _root_and_caused_facts(index, root)
     elif isinstance(root.payload, MessageSent):
-        subject, facts = "exchange", _collect_effects(index, root)
+        subject, facts = "exchange", _root_and_caused_facts(index, root)
     else:
         about = suspected_member(root.payload) or root.node
         subject, facts = "accusation", _failure_detection_facts(index, about, root)
@@ -232,7 +232,7 @@ def _find_message_arrival(index: TraceIndex, sent: Fact) -> Fact | None:
 _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
 
 
-def _collect_effects(index: TraceIndex, root: Fact) -> list[Fact]:
+def _root_and_caused_facts(index: TraceIndex, root: Fact) -> list[Fact]:
     """Return an event and all events that it caused, directly or indirectly. The search is breadth
     first, so that the size limit drops only the later effects.
     """
@@ -277,7 +277,7 @@ def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> 
                 facts[cause.id] = cause
     for effect in index.effects(first_miss) if first_miss is not None else ():
         if isinstance(effect.payload, MessageSent):
-            probes = _collect_effects(index, effect)
+            probes = _root_and_caused_facts(index, effect)
             facts.update((f.id, f) for f in probes if isinstance(f.payload, _MESSAGE_FACTS))
     return list(facts.values())
 
@@ -355,22 +355,22 @@ def default_trace(index: TraceIndex, now: int) -> CausalTrace | None:
     )
 
 
-def _display_priority(story: CausalTrace) -> int:
+def _display_priority(trace: CausalTrace) -> int:
     """Return a trace's display priority. Writes that missed a replica rank highest, followed by
     other writes, reads and failure detections.
     """
-    if story.subject == "accusation":
+    if trace.subject == "accusation":
         return 0
-    kinds = {type(step.fact.payload) for step in story.steps}
-    lost = any(arrow.lost for arrow in story.arrows)
+    kinds = {type(step.fact.payload) for step in trace.steps}
+    lost = any(arrow.lost for arrow in trace.arrows)
     if HintStored in kinds or lost:
         return 4
     ended = any(
         isinstance(s.fact.payload, OperationFinished) and s.fact.payload.kind != "get"
-        for s in story.steps
+        for s in trace.steps
     )
-    copied = any(arrow.kind == "replicawritten" for arrow in story.arrows)
-    return 3 if ended and copied else 2 if ended and story.arrows else 1
+    copied = any(arrow.kind == "replicawritten" for arrow in trace.arrows)
+    return 3 if ended and copied else 2 if ended and trace.arrows else 1
 
 
 GOSSIP: Final = ("gossip", "pushpull", "hello")
@@ -411,25 +411,25 @@ def concurrent_gossip(index: TraceIndex, story: CausalTrace, now: int) -> list[C
 # --- the results of a story ----------------------------------------------------------------------
 
 
-def operation_kind(story: CausalTrace) -> str:
+def operation_kind(trace: CausalTrace) -> str:
     """Return the kind of a traced operation, such as "put" or "get", or an empty string if the
     trace is not an operation.
     """
-    root = story.find_step(story.root)
+    root = trace.find_step(trace.root)
     request = root.fact.payload if root is not None else None
     return request.kind if isinstance(request, OperationStarted) else ""
 
 
-def operation_result(story: CausalTrace) -> OperationFinished | None:
+def operation_result(trace: CausalTrace) -> OperationFinished | None:
     """Return the result of a traced operation, as reported by the node that received the request.
     Return None if there is no result yet.
     """
-    payloads = (step.fact.payload for step in story.steps if step.fact.node == story.about)
+    payloads = (step.fact.payload for step in trace.steps if step.fact.node == trace.about)
     return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
 
 
-def reported_member_states(story: CausalTrace) -> set[MemberState]:
+def reported_member_states(trace: CausalTrace) -> set[MemberState]:
     """Return the states that peers reported for the suspected node during a failure detection."""
-    payloads = (step.fact.payload for step in story.steps)
+    payloads = (step.fact.payload for step in trace.steps)
     claims = (payload.claim for payload in payloads if isinstance(payload, MemberChanged))
-    return {claim.state for claim in claims if claim.name == story.about}
+    return {claim.state for claim in claims if claim.name == trace.about}

@@ -17,7 +17,7 @@ from tui.status.stories.story import (
     operation_kind,
     reported_member_states,
 )
-from tui.status.stories.story_playback import SavedTraces, best_example_trace, is_caused_by_split
+from tui.status.stories.story_playback import SavedTraces, best_example_trace, is_caused_by_netsplit
 from tui.status.stories.trace_index import TraceIndex
 
 YOURS: Final = "YOURS"
@@ -61,7 +61,9 @@ def trace_list_entries(
     accused = current is not None and current.subject == "accusation"
     detection = current if accused else saved.detection
     if detection is not None and detection.began <= now:
-        group = SPLIT if is_caused_by_split(detection, saved) else _failure_trace_heading(detection)
+        group = (
+            SPLIT if is_caused_by_netsplit(detection, saved) else _failure_trace_heading(detection)
+        )
         entries.append(TraceListEntry("detection", group, ("detection",), "gossip", detection))
         same_node = saved.detection is not None and saved.detection.about == detection.about
         if same_node and saved.first_hint is not None and saved.first_hint.began <= now:
@@ -74,20 +76,20 @@ def trace_list_entries(
     return entries
 
 
-def list_entry_id(story: CausalTrace, saved: SavedTraces) -> str:
+def list_entry_id(trace: CausalTrace, saved: SavedTraces) -> str:
     """Return the ID of the list entry under which a trace appears."""
-    match story.subject:
+    match trace.subject:
         case "accusation":
             return "detection"
         case "exchange":
-            first = story.steps[0].fact.payload
+            first = trace.steps[0].fact.payload
             return first.kind if isinstance(first, MessageSent) else ""
         case "operation":
-            if any(_trace_id(own) == _trace_id(story) for own in saved.user_operations):
-                return _trace_id(story)
-            if saved.first_hint is not None and saved.first_hint.root == story.root:
+            if any(_trace_id(own) == _trace_id(trace) for own in saved.user_operations):
+                return _trace_id(trace)
+            if saved.first_hint is not None and saved.first_hint.root == trace.root:
                 return "hint"
-            return "read" if operation_kind(story) == "get" else "write"
+            return "read" if operation_kind(trace) == "get" else "write"
 
 
 def trace_for_entry(
@@ -105,13 +107,13 @@ def trace_for_entry(
     return build_trace(index, root, now) if root is not None else None
 
 
-def _failure_trace_heading(story: CausalTrace) -> str:
-    is_dead = MemberState.DEAD in reported_member_states(story)
-    return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {story.about}"
+def _failure_trace_heading(trace: CausalTrace) -> str:
+    is_dead = MemberState.DEAD in reported_member_states(trace)
+    return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {trace.about}"
 
 
-def _trace_id(story: CausalTrace) -> str:
-    return f"{operation_kind(story)} {story.key}"
+def _trace_id(trace: CausalTrace) -> str:
+    return f"{operation_kind(trace)} {trace.key}"
 
 
 def _background_trace_roots(
@@ -121,7 +123,7 @@ def _background_trace_roots(
     trace, newest first.
     """
     if kind in _EXCHANGES:
-        facts = index.initial_messages(kind)
+        facts = index.exchange_starting_messages(kind)
     else:
         own = {(operation_kind(story), story.key) for story in saved.user_operations}
         first_hint = saved.first_hint.root if saved.first_hint is not None else None

@@ -111,33 +111,33 @@ def count_played_rows(saved: SavedTraces, now: int) -> int:
     return int(max(0, now - saved.playing_since) / (ROW_US * saved.speed)) + 1
 
 
-def reflects_current_state(story: CausalTrace, view: ClusterView) -> bool:
+def reflects_current_state(trace: CausalTrace, view: ClusterView) -> bool:
     """Return whether a trace still reflects the cluster's state.
 
     A trace is outdated once a fault, a membership change or a completed recovery has followed its
     start. For the trace of a failure detection, marking a node as suspect or dead doesn't count as
     such a change.
     """
-    own = ("suspect", "dead") if story.subject == "accusation" else ()
+    own = ("suspect", "dead") if trace.subject == "accusation" else ()
     changes = [mark.at for mark in view.marks if mark.kind not in own]
     changes += [incident.ended for incident in view.incidents]
-    return max(changes, default=0) <= story.began
+    return max(changes, default=0) <= trace.began
 
 
-def is_suspicion_refuted(story: CausalTrace, view: ClusterView, now: int) -> bool:
+def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
     it any more.
     """
-    if reported_member_states(story) != {MemberState.SUSPECT}:
+    if reported_member_states(trace) != {MemberState.SUSPECT}:
         return False
-    beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
+    beliefs = (node.beliefs.get(trace.about) for node in view.nodes.values() if is_live(node, now))
     states = {belief.state for belief in beliefs if belief is not None}
     return states == {MemberState.ALIVE}
 
 
-def is_caused_by_split(story: CausalTrace, saved: SavedTraces) -> bool:
+def is_caused_by_netsplit(trace: CausalTrace, saved: SavedTraces) -> bool:
     """Return whether a trace shows a failure detection that the latest network split caused."""
-    return story.subject == "accusation" and 0 < saved.split_at <= story.began
+    return trace.subject == "accusation" and 0 < saved.split_at <= trace.began
 
 
 def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
@@ -177,9 +177,9 @@ def _more_complete_trace(old: CausalTrace | None, new: CausalTrace) -> CausalTra
 
 
 def _user_operation_traces(
-    stories: tuple[CausalTrace, ...], index: TraceIndex, now: int, key: str
+    saved_traces: tuple[CausalTrace, ...], index: TraceIndex, now: int, key: str
 ) -> tuple[CausalTrace, ...]:
-    latest = {(operation_kind(story), story.key): story for story in stories}
+    latest = {(operation_kind(story), story.key): story for story in saved_traces}
     topic = TraceFilter("operation", format_key(key.encode(errors="replace")))
     for root in reversed(trace_roots(index, now, USER_STORIES_MAX, topic)):
         story = build_trace(index, root, now)
@@ -223,11 +223,13 @@ def _failure_and_first_hint_traces(
             first_hint = None
         detection = _more_complete_trace(detection, story)
     if detection is not None and first_hint is None:
-        first_hint = _first_hint_trace(index, detection, now)
+        first_hint = _first_hinted_write_trace(index, detection, now)
     return detection, first_hint
 
 
-def _first_hint_trace(index: TraceIndex, detection: CausalTrace, now: int) -> CausalTrace | None:
+def _first_hinted_write_trace(
+    index: TraceIndex, detection: CausalTrace, now: int
+) -> CausalTrace | None:
     hints = (
         fact
         for fact in index.facts_between(detection.began, now - SETTLED_US)
@@ -282,13 +284,13 @@ def _next_trace_and_start_us(
     return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
 
 
-def _playback_duration_us(story: CausalTrace, view: ClusterView) -> int:
+def _playback_duration_us(trace: CausalTrace, view: ClusterView) -> int:
     """Return how long a trace is shown, in microseconds.
 
     Background exchanges have no minimum time, so that a client operation soon replaces them.
     """
-    shortest = 0 if story.subject == "exchange" else PLAY_US
-    return max(shortest, (len(sequence_diagram_of(story, view).rows) + 2) * ROW_US)
+    shortest = 0 if trace.subject == "exchange" else PLAY_US
+    return max(shortest, (len(sequence_diagram_of(trace, view).rows) + 2) * ROW_US)
 
 
 def _fallback_trace(
@@ -306,7 +308,10 @@ def _fallback_trace(
         if now - root.at < FRESH_US:
             return build_trace(index, root, now)
     probes = (
-        f for kind in ("ping", "herald") for f in index.initial_messages(kind) if f.at <= until
+        f
+        for kind in ("ping", "herald")
+        for f in index.exchange_starting_messages(kind)
+        if f.at <= until
     )
     stories = (build_trace(index, root, now) for root in islice(probes, CANDIDATES_MAX))
     story = max(stories, key=lambda story: len(story.arrows), default=None)
@@ -332,19 +337,18 @@ def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> Ca
     traces that can't win are never built.
     """
     bounds = [
-        (_example_sort_key_upper_bound(index, root), -position)
-        for position, root in enumerate(roots)
+        (_max_example_quality_score(index, root), -position) for position, root in enumerate(roots)
     ]
     built: dict[tuple[tuple[bool, ...], int], CausalTrace] = {}
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
             break
         story = build_trace(index, roots[-order], now)
-        built[_example_sort_key(story), order] = story
+        built[_example_quality_score(story), order] = story
     return built[max(built)]
 
 
-def _example_sort_key_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+def _max_example_quality_score(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
     """Return an upper bound on the score of an operation's trace."""
     start = root.payload
     if not isinstance(start, OperationStarted):
@@ -353,18 +357,18 @@ def _example_sort_key_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, 
     return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
 
 
-def _example_sort_key(story: CausalTrace) -> tuple[bool, ...]:
+def _example_quality_score(trace: CausalTrace) -> tuple[bool, ...]:
     """Score how instructive an operation's trace is. Complete client writes rank highest,
     especially those that stored a hint.
     """
-    payloads = [step.fact.payload for step in story.steps]
+    payloads = [step.fact.payload for step in trace.steps]
     starts = sum(isinstance(payload, OperationStarted) for payload in payloads)
     ends = sum(isinstance(payload, OperationFinished) for payload in payloads)
-    forwarded = any(arrow.kind in ("forward", "relay") and not arrow.lost for arrow in story.arrows)
+    forwarded = any(arrow.kind in ("forward", "relay") and not arrow.lost for arrow in trace.arrows)
     return (
-        has_client_request(story) and ends == starts > forwarded,
-        not story.key.startswith("room/"),
-        operation_kind(story) != "get",
+        has_client_request(trace) and ends == starts > forwarded,
+        not trace.key.startswith("room/"),
+        operation_kind(trace) != "get",
         any(isinstance(payload, HintStored) for payload in payloads),
         forwarded,
     )

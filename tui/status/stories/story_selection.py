@@ -156,13 +156,13 @@ def selected_row_index(diagram: SequenceDiagram, selection: TraceSelection) -> i
 
 
 def _select_row(
-    view: ClusterView, selection: TraceSelection, story: CausalTrace, row: int
+    view: ClusterView, selection: TraceSelection, trace: CausalTrace, row: int
 ) -> TraceSelection:
-    rows = sequence_diagram_of(story, view).rows
+    rows = sequence_diagram_of(trace, view).rows
     if not rows:
-        return replace(selection, story=story)
+        return replace(selection, story=trace)
     row %= len(rows)
-    return replace(selection, story=story, step=rows[row].fact.id, row=row)
+    return replace(selection, story=trace, step=rows[row].fact.id, row=row)
 
 
 def _select_adjacent_row(

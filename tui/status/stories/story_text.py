@@ -132,13 +132,13 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
             return f"{fact.node}: {step_label(fact)}"
 
 
-def _message_delivery_text(step: TraceStep, story: CausalTrace) -> str:
-    arrow = next((a for a in story.arrows if a.sent == step.id), None)
+def _message_delivery_text(step: TraceStep, trace: CausalTrace) -> str:
+    arrow = next((a for a in trace.arrows if a.sent == step.id), None)
     if arrow is None or (not arrow.lost and arrow.received is None):
         return "in flight"
     if arrow.lost:
         return "presumed lost (inferred)"
-    arrival = story.find_step(arrow.received)
+    arrival = trace.find_step(arrow.received)
     took = arrival.fact.at - step.fact.at if arrival is not None else 0
     return f"arrived after {latency(max(0, took))}"
 
@@ -168,25 +168,25 @@ def summarize_trace(story: CausalTrace) -> StatusLine:
             return _summarize_operation(story)
 
 
-def summary_sentences(story: CausalTrace) -> list[str]:
+def summary_sentences(trace: CausalTrace) -> list[str]:
     """Return the sentences of a trace's summary."""
-    is_accusation = story.subject == "accusation"
+    is_accusation = trace.subject == "accusation"
     return (
-        _summarize_failure_detection(story)[1] if is_accusation else [summarize_trace(story).text]
+        _summarize_failure_detection(trace)[1] if is_accusation else [summarize_trace(trace).text]
     )
 
 
-def _summarize_message_exchange(story: CausalTrace) -> StatusLine:
-    lost = sum(arrow.lost for arrow in story.arrows)
+def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
+    lost = sum(arrow.lost for arrow in trace.arrows)
     text = (
-        f"{trace_title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
-        f" {counted(len(story.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
+        f"{trace_title(trace).capitalize()} from {trace.about} to {trace.arrows[0].to}:"
+        f" {counted(len(trace.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
     )
     return StatusLine(text, "warn" if lost else "plain", text)
 
 
-def _summarize_operation(story: CausalTrace) -> StatusLine:
-    result, kind = operation_result(story), operation_kind(story)
+def _summarize_operation(trace: CausalTrace) -> StatusLine:
+    result, kind = operation_result(trace), operation_kind(trace)
     clauses: list[str] = []
     tone: Tone = "plain"
     if result is None:
@@ -200,31 +200,31 @@ def _summarize_operation(story: CausalTrace) -> StatusLine:
             clauses.append(f"{joined(result.replicas)} {action}")
     else:
         tone, outcome = "bad", f"ended as “{result.outcome}” after {latency(result.took_us)}"
-    if lost := list(dict.fromkeys(arrow.to for arrow in story.arrows if arrow.lost)):
+    if lost := list(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.lost)):
         tone = "warn" if tone == "good" else tone
         clauses.append(f"{joined(lost)} didn't respond")
-    for step in story.steps:
+    for step in trace.steps:
         if isinstance(step.fact.payload, HintStored):
             clauses.append(f"{step.fact.node} keeps a hint for {step.fact.payload.target}")
             break
-    text = f"{trace_title(story)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
+    text = f"{trace_title(trace)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
     brief = f"{kind} {outcome}{f': {clauses[-1]}' if clauses else ''}."
     return StatusLine(text, tone, brief)
 
 
-def _summarize_failure_detection(story: CausalTrace) -> tuple[Tone, list[str]]:
-    about = story.about
+def _summarize_failure_detection(trace: CausalTrace) -> tuple[Tone, list[str]]:
+    about = trace.about
     observers: dict[MemberState, dict[NodeId, int]] = {}
-    for step in story.steps:
+    for step in trace.steps:
         payload = step.fact.payload
         if isinstance(payload, MemberChanged) and payload.claim.name == about:
             observers.setdefault(payload.claim.state, {}).setdefault(step.fact.node, step.fact.at)
-    missed = next((s.fact for s in story.steps if isinstance(s.fact.payload, ProbeMissed)), None)
+    missed = next((s.fact for s in trace.steps if isinstance(s.fact.payload, ProbeMissed)), None)
     parts = [f"{about} missed a probe from {missed.node}."] if missed is not None else []
     tone: Tone = "bad" if MemberState.DEAD in observers else "warn"
     state = MemberState.DEAD if MemberState.DEAD in observers else MemberState.SUSPECT
     if times := observers.get(state):
-        span = max(times.values()) - story.began
+        span = max(times.values()) - trace.began
         # Without the suspicion, the story lacks the start of the detection.
         complete = span > 0 and MemberState.SUSPECT in observers
         within = f" within {duration(span)}" if complete else ""

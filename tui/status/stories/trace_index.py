@@ -134,7 +134,7 @@ class TraceIndex:
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
 
-    def initial_messages(self, kind: str) -> Iterator[Fact]:
+    def exchange_starting_messages(self, kind: str) -> Iterator[Fact]:
         """Yield the messages of one kind that start an exchange between nodes, newest first. These
         are the sent messages that no traced event caused.
         """

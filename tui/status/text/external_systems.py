@@ -136,7 +136,7 @@ def unconnected_nodes_text(view: ClusterView, observers: Sequence[NodeId]) -> st
 # peers did not know it before. Otherwise, it has only "started".
 
 
-def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
+def recently_started_nodes_text(view: ClusterView, names: list[NodeId], now: int) -> str:
     """Describe members that started recently, such as "r1 is back as a replica of r2"."""
     restarted = [name for name in names if view.nodes[name].epoch > 1]
     new_members = [

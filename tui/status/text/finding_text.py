@@ -6,7 +6,11 @@ from collections.abc import Container, Iterator
 from typing import Final
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
-from tui.status.state.legacy_findings import is_legacy, legacy_detail_variants, upgrade_legacy
+from tui.status.state.legacy_findings import (
+    has_legacy_format,
+    legacy_detail_variants,
+    upgrade_legacy,
+)
 from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
@@ -73,7 +77,7 @@ def _append_detail(head: str, detail: str) -> str:
 
 def _shortened_detail_texts(finding: Finding) -> Iterator[str]:
     """Yield progressively shorter versions of a problem's explanation."""
-    if is_legacy(finding):
+    if has_legacy_format(finding):
         yield from legacy_detail_variants(finding)
         return
     yield finding.detail

@@ -82,7 +82,7 @@ def headline(incident: Incident, now: int) -> str:
     return f"{join_spaced(incident.subjects)} {fault_label(incident)}: {summary(incident, now)}"
 
 
-def format_stage_count(stage: IncidentStage) -> str:
+def format_stage_item_count(stage: IncidentStage) -> str:
     """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
     if not stage.count or stage.name not in _COUNT_LABELS:
         return ""
@@ -127,7 +127,7 @@ def summary(incident: Incident, now: int) -> str:
     if declared := time_to_declare_dead_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
-        parts.append(format_stage_count(incident.stage("rebuilt")))
+        parts.append(format_stage_item_count(incident.stage("rebuilt")))
         parts.append(unrebuilt_partitions_text(incident))
         parts.append(f"removed from the ring after {total}")
     elif incident.interrupted:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tui.status.state.coverage import common_ring
+from cluster.errors import ErrorText
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import Quorums
@@ -19,25 +20,25 @@ class QuorumRule(NamedTuple):
     w: int
 
     @property
-    def overlaps(self) -> bool:
+    def quorums_overlap(self) -> bool:
         """Whether every read quorum of replicas shares a node with every write quorum."""
         return self.r + self.w > self.n
 
     @property
     def label(self) -> str:
         """The three numbers and their relation, such as "R=1 + W=1 ≤ N=3"."""
-        return f"R={self.r} + W={self.w} {'>' if self.overlaps else '≤'} N={self.n}"
+        return f"R={self.r} + W={self.w} {'>' if self.quorums_overlap else '≤'} N={self.n}"
 
     @property
     def summary(self) -> str:
         """One sentence that fits in the footer of a narrow screen."""
-        if self.overlaps:
+        if self.quorums_overlap:
             return f"{self.label}: reads see the last write, unless a fallback node counted."
         return f"{self.label}: a read can miss an acknowledged write."
 
     @property
     def explanation(self) -> str:
-        if self.overlaps:
+        if self.quorums_overlap:
             return (
                 "Every read quorum shares a replica with every write quorum. But a fallback node "
                 "counts in place of an unreachable replica, so during a failure a read can still "
@@ -51,13 +52,13 @@ class QuorumRule(NamedTuple):
 
 def quorum_rule(view: ClusterView, chosen: Quorums) -> QuorumRule | None:
     """Return the quorums that apply, or None unless the cluster is masterless and has a ring."""
-    ring, (write, read) = common_ring(view.nodes, view.at), write_and_read_quorums(view)
+    ring, (write, read) = most_common_ring(view.nodes, view.at), write_and_read_quorums(view)
     if ring is None or not write or architecture_of(view) != "masterless":
         return None
     return QuorumRule(ring.replicas, chosen.r or read, chosen.w or write)
 
 
-def quorum_error(view: ClusterView, chosen: Quorums) -> str:
+def quorum_error(view: ClusterView, chosen: Quorums) -> ErrorText:
     """Return the reason why the nodes would reject these quorums, or an empty string."""
     if (kind := architecture_of(view)) != "masterless":
         return f"The quorums of a {kind} cluster are fixed."

@@ -19,11 +19,11 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.experiments.pairs.harness import QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
 )
 from cluster.messages import Packet, Ping
@@ -59,7 +59,7 @@ class ProbeLoad(Struct):
     pings: int = 0
 
     @property
-    def messages_per_node_s(self) -> float:
+    def messages_per_node_per_s(self) -> float:
         """Average number of messages that one node received per second."""
         return self.messages * SECOND / COUNTED_US / self.nodes
 
@@ -69,14 +69,14 @@ def compare_failure_detector_load(run: ExperimentRun) -> ExperimentResult:
     first, every node pings all others in each period. In the second (SWIM), every node pings only
     one.
     """
-    mesh = [_measure_load(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
-    few = _measure_load(run, "right", FEW)[1]
-    cluster, many = _measure_load(run, "right", MANY)
+    mesh = [_measure_probe_traffic(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
+    few = _measure_probe_traffic(run, "right", FEW)[1]
+    cluster, many = _measure_probe_traffic(run, "right", MANY)
     swim = [few, many]
     detected_by = _count_nodes_detecting_power_loss(cluster)
     return ExperimentResult(
-        wrong=_load_metrics(*mesh),
-        right=_load_metrics(*swim),
+        wrong=_probe_traffic_metrics(*mesh),
+        right=_probe_traffic_metrics(*swim),
         claims=(
             check_bound(
                 "all-to-all: doubling the cluster doubles the load per node",
@@ -100,20 +100,22 @@ def compare_failure_detector_load(run: ExperimentRun) -> ExperimentResult:
 def _load_growth_factor(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
     if not small_cluster.messages:
         return 0.0
-    return round(large_cluster.messages_per_node_s / small_cluster.messages_per_node_s, 2)
+    return round(large_cluster.messages_per_node_per_s / small_cluster.messages_per_node_per_s, 2)
 
 
-def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[Metric, ...]:
+def _probe_traffic_metrics(
+    small_cluster: ProbeLoad, large_cluster: ProbeLoad
+) -> tuple[Metric, ...]:
     return (
         Metric(
             f"load per node with {FEW} nodes",
-            round(small_cluster.messages_per_node_s, 1),
+            round(small_cluster.messages_per_node_per_s, 1),
             "messages/s",
             code="small-cluster-rate",
         ),
         Metric(
             f"load per node with {MANY} nodes",
-            round(large_cluster.messages_per_node_s, 1),
+            round(large_cluster.messages_per_node_per_s, 1),
             "messages/s",
             code="large-cluster-rate",
         ),
@@ -132,14 +134,16 @@ def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[M
     )
 
 
-def _measure_load(
-    run: ExperimentRun, variant: Variant, size: int
+def _measure_probe_traffic(
+    run: ExperimentRun, variant: DesignVariant, node_count: int
 ) -> tuple[ExperimentCluster, ProbeLoad]:
-    cluster = ExperimentCluster(run, variant, size, NO_PROBES if variant == "wrong" else QUIET)
-    load = ProbeLoad(size)
+    cluster = ExperimentCluster(
+        run, variant, node_count, NO_PROBES if variant == "wrong" else QUIET
+    )
+    load = ProbeLoad(node_count)
     targets = "one random member"
     if variant == "wrong":
-        targets = f"all {size - 1} other nodes"
+        targets = f"all {node_count - 1} other nodes"
         _start_all_to_all_pings(cluster)
     cluster.run(CALM_US)
     cluster.log_step(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
@@ -151,7 +155,7 @@ def _measure_load(
     cluster.world.packet_watchers.append(count_packet)
     cluster.run(COUNTED_US)
     cluster.world.packet_watchers.remove(count_packet)
-    cluster.log_step(f"each node receives {load.messages_per_node_s:.1f} messages/s")
+    cluster.log_step(f"each node receives {load.messages_per_node_per_s:.1f} messages/s")
     return cluster, load
 
 
@@ -191,7 +195,7 @@ def _count_nodes_detecting_power_loss(cluster: ExperimentCluster) -> int:
     return len(recorder.marked_dead_times(lost))
 
 
-ASKING_ALL: Final = Pair(
+ASKING_ALL: Final = ExperimentDefinition(
     "asking-all",
     17,
     "Don't make every node ping every other node.",

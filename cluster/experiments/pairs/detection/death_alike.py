@@ -23,12 +23,12 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, Config
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
     ReferenceValue,
-    Variant,
     check_bound,
     in_seconds,
 )
@@ -141,7 +141,7 @@ def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Metric, ...]:
 
 
 def _measure_detection_times(
-    run: ExperimentRun, variant: Variant, config: Config
+    run: ExperimentRun, variant: DesignVariant, config: Config
 ) -> dict[str, DetectionTime]:
     rng = Random(f"{run.seed}/death alike")  # verbatim
     phase = rng.randrange(config.membership.probe_period_us)
@@ -181,7 +181,7 @@ def _inject_failure(kind: str, cluster: ExperimentCluster) -> None:
             world.kill(SILENT)
 
 
-DEATH_ALIKE: Final = Pair(
+DEATH_ALIKE: Final = ExperimentDefinition(
     "death-alike",
     3,
     "Don't use one timeout for every kind of failure.",

@@ -20,10 +20,10 @@ from cluster.config import SECOND
 from cluster.effects import Persist, PutRecord
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
     check_bound,
     in_seconds,
 )
@@ -141,7 +141,8 @@ def _measure_pause(cluster: ExperimentCluster, seed: int) -> PauseResult:
     probe_period_us = world.config.membership.probe_period_us
     cluster.run(SECOND + Random(f"{seed}/pause").randrange(probe_period_us))
     disks = {
-        host.name: {key for _, key in host.disk.record_keys()} for host in world.hosts.values()
+        host.name: {key for _, key in host.disk.partition_key_pairs()}
+        for host in world.hosts.values()
     }
     copies, moved = sum(map(len, disks.values())), 0
     cluster.log_step(f"{KEYS:,} keys are stored as {copies:,} replicas")
@@ -184,7 +185,7 @@ def _measure_pause(cluster: ExperimentCluster, seed: int) -> PauseResult:
     )
 
 
-MISSED_HEARTBEAT: Final = Pair(
+MISSED_HEARTBEAT: Final = ExperimentDefinition(
     "missed-heartbeat",
     1,
     "Don't declare a node dead after one missed heartbeat.",

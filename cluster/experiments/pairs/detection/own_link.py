@@ -19,11 +19,11 @@ from msgspec.structs import replace
 from cluster.config import SECOND, MembershipConfig
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
 )
 from cluster.facts import Fact, ProbeMissed
@@ -137,7 +137,7 @@ def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Metric, ...]:
 
 
 def _measure_broken_link(
-    run: ExperimentRun, variant: Variant, config: MembershipConfig
+    run: ExperimentRun, variant: DesignVariant, config: MembershipConfig
 ) -> BrokenLinkResult:
     cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, membership=config))
     result = BrokenLinkResult()
@@ -183,7 +183,7 @@ def _sum_incarnations(cluster: ExperimentCluster) -> int:
     return sum(cluster.node(end).members.own_claim.incarnation for end in ENDS)
 
 
-OWN_LINK: Final = Pair(
+OWN_LINK: Final = ExperimentDefinition(
     "own-link",
     2,
     "Don't rely on direct probes alone.",

@@ -24,11 +24,11 @@ from cluster.config import SECOND, RepairConfig
 from cluster.effects import PutRecord
 from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
 )
@@ -146,7 +146,7 @@ def _repair_metrics(result: RepairResult) -> tuple[Metric, ...]:
 class _BackupRestoreExperiment:
     """One run of the experiment that restores stale records on a node and measures their repair."""
 
-    def __init__(self, run: ExperimentRun, variant: Variant, repair: RepairConfig) -> None:
+    def __init__(self, run: ExperimentRun, variant: DesignVariant, repair: RepairConfig) -> None:
         result = self.result = RepairResult()
         cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
@@ -237,7 +237,7 @@ class _BackupRestoreExperiment:
         leaves = cluster.world.config.repair.tree_leaves
         leaf_sizes = Counter(
             (partition, merkle_leaf_index(scan_position(key), leaves))
-            for partition, key in cluster.world.host(self._replica).disk.record_keys()
+            for partition, key in cluster.world.host(self._replica).disk.partition_key_pairs()
         )
         result.largest_leaf = max(leaf_sizes.values())
         cluster.log_step(
@@ -246,7 +246,7 @@ class _BackupRestoreExperiment:
         )
 
 
-HINTS_ALONE: Final = Pair(
+HINTS_ALONE: Final = ExperimentDefinition(
     "hints-alone",
     11,
     "Don't rely on hinted handoff alone.",

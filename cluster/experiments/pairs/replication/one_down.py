@@ -20,11 +20,11 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
 )
@@ -124,7 +124,7 @@ def _hint_metrics(result: OwnerDownResult) -> tuple[Metric, ...]:
 
 
 def _write_with_replica_down(
-    run: ExperimentRun, variant: Variant, primary_quorum: int
+    run: ExperimentRun, variant: DesignVariant, primary_quorum: int
 ) -> OwnerDownResult:
     cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=NO_TREES))
     world = cluster.world
@@ -182,7 +182,7 @@ def _stores_value(cluster: ExperimentCluster, owner: NodeId, key: bytes) -> bool
     return {sibling.value for sibling in siblings} == {b"v" + key}
 
 
-ONE_DOWN: Final = Pair(
+ONE_DOWN: Final = ExperimentDefinition(
     "one-down",
     10,
     "Don't reject writes while one replica is down.",

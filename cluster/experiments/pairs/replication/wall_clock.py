@@ -24,11 +24,11 @@ from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
 )
 from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
@@ -46,7 +46,7 @@ DONE_WITHIN_US: Final = 60 * SECOND
 QUIET_US: Final = 2 * SECOND
 
 
-class AdditionsResult(Struct):
+class SetAdditionResult(Struct):
     acknowledged: int
     survived: int
     """Number of acknowledged additions that every node returns at the end."""
@@ -59,9 +59,9 @@ def run_clock_skew_experiment(run: ExperimentRun) -> ExperimentResult:
     the set as a last-write-wins value with storing it as an add-wins CRDT. The last-write-wins case
     runs both with and without clock skew.
     """
-    clock = _measure_set_additions(run, "wrong", ahead_us=AHEAD_US)
-    agreeing = _measure_set_additions(run, "wrong", ahead_us=0)
-    dots = _measure_set_additions(run, "right", ahead_us=AHEAD_US)
+    clock = _measure_set_additions(run, "wrong", clock_skew_us=AHEAD_US)
+    agreeing = _measure_set_additions(run, "wrong", clock_skew_us=0)
+    dots = _measure_set_additions(run, "right", clock_skew_us=AHEAD_US)
     return ExperimentResult(
         wrong=(
             *_set_addition_metrics(clock),
@@ -99,7 +99,7 @@ def run_clock_skew_experiment(run: ExperimentRun) -> ExperimentResult:
     )
 
 
-def _set_addition_metrics(result: AdditionsResult) -> tuple[Metric, ...]:
+def _set_addition_metrics(result: SetAdditionResult) -> tuple[Metric, ...]:
     return (
         Metric("acknowledged additions retained", result.survived, "elements", code="survivors"),
         Metric("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
@@ -161,11 +161,11 @@ def _parse_set_elements(response: Response) -> list[str]:
 
 
 def _measure_set_additions(
-    run: ExperimentRun, variant: Variant, *, ahead_us: int
-) -> AdditionsResult:
+    run: ExperimentRun, variant: DesignVariant, *, clock_skew_us: int
+) -> SetAdditionResult:
     cluster = ExperimentCluster(run, variant, NODES)
-    if ahead_us:
-        _set_clock_ahead(cluster, ahead_us)
+    if clock_skew_us:
+        _set_clock_ahead(cluster, clock_skew_us)
     by_clock = variant == "wrong"
     cluster.log_step(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
     key = _key_on_skewed_node(cluster)
@@ -186,7 +186,7 @@ def _measure_set_additions(
     final_sets = [set(_parse_set_elements(answer.response)) for answer in answers]
     survivors = set(acknowledged).intersection(*final_sets)
     cluster.log_step(f"{len(survivors)} of the additions are readable through every node")
-    return AdditionsResult(
+    return SetAdditionResult(
         acknowledged=len(acknowledged),
         survived=len(survivors),
         survived_fast=sum(element.startswith(f"{FAST}.") for element in survivors),
@@ -211,7 +211,7 @@ def _key_on_skewed_node(cluster: ExperimentCluster) -> bytes:
     return next(key for key in keys if placement.owns(partition_of(key, partitions)))
 
 
-WALL_CLOCK: Final = Pair(
+WALL_CLOCK: Final = ExperimentDefinition(
     "wall-clock",
     12,
     "Don't resolve conflicts with wall-clock timestamps.",

@@ -19,11 +19,11 @@ from msgspec import Struct
 from cluster.config import MS
 from cluster.experiments.pairs.harness import NODES, ExperimentCluster
 from cluster.experiments.pairs.model import (
+    DesignVariant,
+    ExperimentDefinition,
     ExperimentResult,
     ExperimentRun,
     Metric,
-    Pair,
-    Variant,
     check_bound,
     in_seconds,
 )
@@ -102,7 +102,7 @@ def _disk_loss_metrics(result: DiskLossResult) -> tuple[Metric, ...]:
 
 
 def _measure_disk_loss(
-    run: ExperimentRun, variant: Variant, write_quorum: int, key_count: int
+    run: ExperimentRun, variant: DesignVariant, write_quorum: int, key_count: int
 ) -> DiskLossResult:
     cluster = ExperimentCluster(run, variant, NODES)
     world = cluster.world
@@ -165,7 +165,7 @@ def _count_replicas(cluster: ExperimentCluster, key: bytes) -> int:
     return sum(host.disk.record(partition, key) is not None for host in hosts)
 
 
-WRITE_ONE: Final = Pair(
+WRITE_ONE: Final = ExperimentDefinition(
     "write-one",
     9,
     "Don't acknowledge a write that is on only one disk.",

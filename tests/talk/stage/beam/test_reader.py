@@ -15,7 +15,7 @@ from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
 from talk.stage.beam.reader import BeamOutputParser
 from talk.stage.beam.slides import BeamSlideController
-from talk.stage.claims import SlideClaims, format_measurement
+from talk.stage.claims import ClaimEvaluator, format_measurement
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
 from tui.fold.fold import fold
@@ -128,7 +128,7 @@ def test_paused_node_is_alive_until_no_peer_lists_it() -> None:
 @pytest.mark.wording
 def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
     deck = read_deck(f"A slide\n===\n{HEAL}", "deck.md", measures=MEASURES)
-    claims, output = SlideClaims(deck.slides[0], ClusterView(), 1), up()
+    claims, output = ClaimEvaluator(deck.slides[0], ClusterView(), 1), up()
 
     def stay() -> str:
         claims.evaluate_facts([], ClusterView(), output.now, 1.0)

@@ -26,7 +26,7 @@ from tui.engines.cassandra.connection import Credentials
 from tui.engines.cassandra.replies import ALLOWED, parse_name_list
 from tui.sources.polled import read_cluster
 from tui.status.health.incidents import down_since_first_poll
-from tui.status.health.restarts import delayed_hints_wait_reason
+from tui.status.health.restarts import reason_to_wait_for_hints
 
 
 @pytest.fixture
@@ -119,9 +119,9 @@ async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: 
     view = (await cluster.look(3)).view
     started_at = max(node.started_at for node in view.nodes.values())
     later = started_at + 2 * HINT_DELAY_US
-    assert delayed_hints_wait_reason(view, started_at + 5_000_000, 0)
-    assert delayed_hints_wait_reason(view, later, later - 5_000_000)
-    assert not delayed_hints_wait_reason(view, later, later - HINT_DELAY_US)
+    assert reason_to_wait_for_hints(view, started_at + 5_000_000, 0)
+    assert reason_to_wait_for_hints(view, later, later - 5_000_000)
+    assert not reason_to_wait_for_hints(view, later, later - HINT_DELAY_US)
 
 
 async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> None:

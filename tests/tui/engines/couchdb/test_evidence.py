@@ -13,7 +13,7 @@ from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, n
 from tests.tui.engines.scenario import Observation
 from tui.cli.text.status_report import predict_outage
 from tui.engines.couchdb.recovery import CATCH_UP
-from tui.engines.couchdb.shard_maps import Placement, comparable_ranges
+from tui.engines.couchdb.shard_maps import Placement, subranges_by_range
 
 pytestmark = pytest.mark.slow
 
@@ -142,7 +142,7 @@ async def test_copies_that_were_split_on_one_node_are_counted_but_never_confirme
 
 def test_node_with_part_of_a_range_is_not_compared() -> None:
     placement = Placement(((LOW, (C2, C3)), (WHOLE, (C1,)), (HIGH, (C2, C4))))
-    assert comparable_ranges(placement) == {WHOLE: {C1: (WHOLE,), C2: (LOW, HIGH)}}
+    assert subranges_by_range(placement) == {WHOLE: {C1: (WHOLE,), C2: (LOW, HIGH)}}
 
 
 @pytest.mark.parametrize("section", ["admins", "chttpd_auth"])

@@ -99,7 +99,7 @@ async def test_slow_first_comparison_is_reported_only_when_it_is_late(
     inspector: Inspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(adapter, "FIRST_ROUND_WAIT_S", 0.0)
-    monkeypatch.setattr(copy_reader, "read_copy", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr(copy_reader, "read_replica_state", lambda *_: asyncio.Event().wait())
     seen = await inspector.until(lambda seen: len(seen.poll.rows) == 4)
     assert (seen.poll.unsettled, seen.poll.skipped_checks) == (True, ())
     monkeypatch.setattr(adapter, "STARTUP_US", 0)

@@ -15,7 +15,7 @@ from tui.engines.couchdb.copies import (
 from tui.engines.couchdb.shard_maps import ShardMap, parse_shard_map, to_ring_layout
 from tui.status.state.observed import place_key, range_bounds
 from tui.view.key_hashes import KEY_HASHES, document_id_error
-from tui.view.ring_ranges import degraded_count_and_share, owners_of
+from tui.view.ring_ranges import degraded_range_count_and_share, owners_of
 
 
 def parsed(document: Document) -> ShardMap:
@@ -35,7 +35,7 @@ def test_partly_split_shard_keeps_all_its_copies() -> None:
     halves = {"00000000-3fffffff": [C1], "40000000-7fffffff": [C1], "00000000-7fffffff": [C2, C3]}
     layout = to_ring_layout(parsed(shard_map("db", halves)).placement)
     assert [owners_of(layout, index) for index in range(3)] == [(C1, C2, C3), (C1, C2, C3), ()]
-    assert degraded_count_and_share(layout, (), 1) == (1, 0.5)
+    assert degraded_range_count_and_share(layout, (), 1) == (1, 0.5)
 
 
 def test_partitioned_database_hashes_only_the_partition() -> None:
@@ -54,7 +54,7 @@ def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
 
     def read(step: int, ahead: int, trailing: int) -> list[int]:
         copies = {C1: ReplicaState("a", ahead), C2: ReplicaState("b", trailing)}
-        tracker.record_round(plan, {shard: copies}, step * COUNT_GRACE_US)
+        tracker.record_shard_reads(plan, {shard: copies}, step * COUNT_GRACE_US)
         return [lag.documents for lag in tracker.lags]
 
     assert [read(step, 100 * step, 100 * step - 5) for step in (1, 2, 3)] == [[], [], []]

@@ -24,14 +24,14 @@ from tui.engines.erlang.dist.handshake import (
     PUBLISHED,
     CallerIdentity,
     NodeExitedError,
+    NodeHungError,
     NoResponseError,
-    StuckError,
 )
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
 from tui.engines.erlang.rpc import calls as asking
 from tui.engines.erlang.rpc.calls import (
     ALLOWED,
-    ForbiddenError,
+    CallNotAllowedError,
     RemoteCall,
     encode_call,
     is_call_allowed,
@@ -75,7 +75,7 @@ def test_allowlist_contains_no_mutating_call() -> None:
 )
 def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> None:
     assert not is_call_allowed(question)
-    with pytest.raises(ForbiddenError):
+    with pytest.raises(CallNotAllowedError):
         encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
@@ -196,7 +196,7 @@ async def test_stuck_node_stays_stuck_when_its_backlog_is_full(
 ) -> None:
     errors = [
         NoResponseError(),
-        StuckError(),
+        NodeHungError(),
         NoResponseError(),
         NodeExitedError(),
         NoResponseError(),

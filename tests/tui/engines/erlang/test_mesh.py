@@ -8,7 +8,7 @@ from tui.engines.erlang.mesh import (
     JOINING_S,
     ConnectedNodes,
     ErlangMesh,
-    component_by_node,
+    reachable_nodes_by_node,
 )
 
 A, B, C = (NodeId(f"{name}@h") for name in "abc")
@@ -116,5 +116,5 @@ def test_lost_connection_recorded_by_global_marks_the_peer_as_dead() -> None:
 
 
 def test_components_group_connected_nodes() -> None:
-    parts = component_by_node({A: listing(B), C: listing()})
+    parts = reachable_nodes_by_node({A: listing(B), C: listing()})
     assert parts == {A: frozenset((A, B)), B: frozenset((A, B)), C: frozenset((C,))}

@@ -127,8 +127,8 @@ class Recorded:
             return address not in self.answers
 
         patch.setattr(redis_node.RedisServer, "_execute", answer)
-        patch.setattr(redis_node.RedisServer, "_execute_separately", probe)
-        patch.setattr(reachability, "_refuses", refuses)
+        patch.setattr(redis_node.RedisServer, "_execute_on_own_connection", probe)
+        patch.setattr(reachability, "_refuses_connections", refuses)
         patch.setattr(clock, "now", lambda: self.at)
         # Request `INFO` in every poll, because this interval runs on the real clock.
         patch.setattr(redis_node, "INFO_INTERVAL_S", 0)

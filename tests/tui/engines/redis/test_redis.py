@@ -24,7 +24,7 @@ from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
 from tui.status.health.findings import health_findings
 from tui.status.state.agreement import member_agreement
-from tui.status.state.coverage import common_ring, partitions_by_replica_count
+from tui.status.state.coverage import live_replica_histogram, most_common_ring
 
 COMMAND = [sys.executable, str(Path(__file__).parents[4] / "masterless.py")]
 OPENSSL = shutil.which("openssl")
@@ -61,7 +61,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
     async with watching(f"redis://127.0.0.1:{seed}") as watcher:
 
         def is_replicated() -> bool:
-            counts = partitions_by_replica_count(
+            counts = live_replica_histogram(
                 watcher.view.nodes, member_agreement(watcher.view, now()), now()
             )
             return watcher.is_healthy(6) and len(counts) == 3 and not any(counts[:2])
@@ -89,7 +89,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         assert six.say(int(successor[1:]), "ROLE").startswith("master")
         assert watcher.reports("copies-missing/promoted", successor, name)
         judged = member_agreement(watcher.view, now())
-        assert partitions_by_replica_count(watcher.view.nodes, judged, now())[0] == 0, (
+        assert live_replica_histogram(watcher.view.nodes, judged, now())[0] == 0, (
             "all slots are covered again"
         )
         six.start(dead)
@@ -108,7 +108,7 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
         await watcher.until(
             "all six", lambda: len(member_agreement(watcher.view, now()).observers) == 6
         )
-        ring = common_ring(watcher.view.nodes, now())
+        ring = most_common_ring(watcher.view.nodes, now())
         assert ring is not None
         assert (ring.slots, ring.led) == (16_384, True)
         pairs = {tuple(ring.members[o] for o in owners) for owners in ring.owners}

@@ -11,7 +11,7 @@ from cluster.facts import MessageReceived, MessageSent, WatchSampled
 from tests.tui.picture import assert_golden_body, assert_golden_chrome, assert_known_roles
 from tests.tui.story import BACK, SECOND, START, Teller, names, opening, story
 from tui.fold.fold import fold
-from tui.recording.playback import PlaybackCommand, TimelineView
+from tui.recording.playback import PlaybackCommand, PlaybackController
 from tui.scene import Scene
 from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.members.screen import paint as paint_matrix
@@ -40,7 +40,7 @@ def seen(moves: tuple[PlaybackCommand, ...]) -> Scene:
     """Play the scripted events until n4 has rejoined, apply the playback commands in `moves`, and
     return the scene.
     """
-    playback, view = TimelineView(), ClusterView()
+    playback, view = PlaybackController(), ClusterView()
     facts = [fact for fact in story() if fact.at <= BACK]
     for first in range(0, len(facts), 200):
         batch = facts[first : first + 200]

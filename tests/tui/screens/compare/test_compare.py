@@ -18,7 +18,7 @@ from cluster.experiments.compare.results import (
     SCHEDULES,
     ArchitectureResult,
     Comparison,
-    RegisterVerdict,
+    LinearizabilityResult,
     ScheduleEvent,
 )
 from cluster.values.members import NodeId
@@ -27,11 +27,11 @@ from tests.tui.story import QUIET, scene_at
 from tui.dashboard import compare_player
 from tui.dashboard.compare_player import (
     CompareController,
-    mark_ended,
-    mark_started,
     next_seed,
     select_adjacent_schedule,
-    with_comparison,
+    with_comparison_result,
+    with_run_ended,
+    with_run_started,
 )
 from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
@@ -84,7 +84,7 @@ def row(name: ArchitectureName) -> ArchitectureResult:
         reigns=() if name == "masterless" else (MasterSpan(NodeId("n1"), 1, 1),),
         commit_terms=1,
         split_terms=(),
-        single=RegisterVerdict(),
+        single=LinearizabilityResult(),
         settled_us=0,
         verdict="Lost 212 of 1,302 acknowledged writes." if lossy else "Lost nothing.",
         messages=10_000,
@@ -111,8 +111,8 @@ def scene_of(compare: CompareState) -> Scene:
     return scene_at(QUIET, compare=compare)
 
 
-WHOLE = with_comparison(CompareState(), comparison())
-HALF = with_comparison(mark_started(CompareState()), comparison(2))
+WHOLE = with_comparison_result(CompareState(), comparison())
+HALF = with_comparison_result(with_run_started(CompareState()), comparison(2))
 SIZES = [(120, 36), (80, 24)]
 
 
@@ -206,11 +206,11 @@ def test_arrow_keys_cycle_through_all_schedules() -> None:
 def test_rerun_uses_the_next_seed() -> None:
     assert next_seed(CompareState()) == 1
     assert next_seed(WHOLE) == 2
-    assert next_seed(mark_ended(HALF, "the process died")) == 1
+    assert next_seed(with_run_ended(HALF, "the process died")) == 1
 
 
 def test_results_are_kept_while_another_schedule_runs() -> None:
-    compare = mark_started(select_adjacent_schedule(WHOLE, 1))
+    compare = with_run_started(select_adjacent_schedule(WHOLE, 1))
     assert compare.playing == "grow-5-to-6"
     assert compare.found.keys() == {"split-2-3"}
     assert compare.finished_row_count == 0

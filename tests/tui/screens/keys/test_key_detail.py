@@ -23,13 +23,13 @@ from tui.status.details.key_detail import (
     KEY_TARGET,
     compare_with_replicas,
     format_context,
-    key_hash_partition_owners,
+    key_hash_partition_and_owners,
     query_unavailable_reason,
     replica_summary,
     value_text,
 )
-from tui.status.state.coverage import common_ring
-from tui.view.key_inspection import Inspection, KeyCopy, KeyReadResult
+from tui.status.state.coverage import most_common_ring
+from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult
 from tui.view.model import ClusterView
 from tui.web.options import ROUTED_NOTICE
 
@@ -47,7 +47,7 @@ def copy(node: NodeId, context: Context, *siblings: SiblingJson, at: int = DEAD)
 
 
 def owners() -> tuple[NodeId, ...]:
-    return key_hash_partition_owners(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
+    return key_hash_partition_and_owners(KEY, most_common_ring(view_at(QUIET).nodes, QUIET))[2]
 
 
 RED, BLUE = value("n1", 1, "red", QUIET - SECOND), value("n1", 2, "blue")
@@ -55,21 +55,21 @@ A: Context = {"n1.1f.1": 1}
 B: Context = {"n1.1f.1": 2}
 
 
-def whole() -> Inspection:
-    return Inspection(
+def whole() -> KeyInspection:
+    return KeyInspection(
         KEY,
         copies=tuple(copy(name, B, BLUE) for name in owners()),
         readings=(KeyReadResult(owners()[0], 0, 200, 2_300, owners()[:2]),),
     )
 
 
-def forked() -> Inspection:
+def forked() -> KeyInspection:
     first, second, third = owners()
     other = value("n5", 1, "green", QUIET + 40_000)
     fork: Context = {**A, "n5.1f.1": 1}
     missing = KeyCopy(third, 0, error="HTTP unreachable")
     keeper = next(name for name in view_at(QUIET).nodes if name not in owners())
-    return Inspection(
+    return KeyInspection(
         KEY,
         copies=(
             copy(first, {**B, "n5.1f.1": 1}, BLUE, other),
@@ -84,7 +84,7 @@ def forked() -> Inspection:
     )
 
 
-def scene(seen: Inspection, at: int = DEAD) -> Scene:
+def scene(seen: KeyInspection, at: int = DEAD) -> Scene:
     return replace(scene_at(at), inspection=seen)
 
 
@@ -92,7 +92,7 @@ def text(frame: Frame) -> str:
     return "\n".join(frame.lines())
 
 
-MOMENTS = {"asked": lambda: Inspection(KEY), "whole": whole, "forked": forked}
+MOMENTS = {"asked": lambda: KeyInspection(KEY), "whole": whole, "forked": forked}
 
 
 @pytest.mark.wording
@@ -150,7 +150,7 @@ def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
     assert summary.tone == "warn"
     assert "2 siblings" in summary.text
     assert f"{owners()[2]} did not respond" in summary.text
-    nobody = Inspection(KEY, copies=(copy(owners()[0], {}),))
+    nobody = KeyInspection(KEY, copies=(copy(owners()[0], {}),))
     assert "No node stores" in replica_summary(nobody, owners()).text
     unheard = replace(nobody, copies=(*nobody.copies, KeyCopy(owners()[1], 0)))
     assert (
@@ -172,7 +172,7 @@ def test_vectors_and_values_are_short() -> None:
 
 @pytest.mark.wording
 def test_room_key_is_labelled_with_its_room() -> None:
-    seen = Inspection("room/room-7", copies=(copy(owners()[0], {}),))
+    seen = KeyInspection("room/room-7", copies=(copy(owners()[0], {}),))
     assert "the record of room room-7" in text(paint(scene(seen), 120, 36))
 
 
@@ -182,7 +182,7 @@ def test_room_key_is_labelled_with_its_room() -> None:
 @pytest.mark.wording
 def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
     why = query_unavailable_reason(is_connected=True, shows_present=False, simulated=False)
-    shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
+    shown = text(paint(scene(KeyInspection(KEY, why_not=why)), 120, 36))
     assert "only live" in shown
     assert all(name in shown for name in owners())
     assert "simulated" in query_unavailable_reason(
@@ -196,7 +196,7 @@ def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
 
 @pytest.mark.wording
 def test_key_screen_paints_before_a_ring_is_known() -> None:
-    shown = paint(Scene(ClusterView(), START, inspection=Inspection(KEY)), 120, 36)
+    shown = paint(Scene(ClusterView(), START, inspection=KeyInspection(KEY)), 120, 36)
     assert "Querying the nodes" in text(shown)
 
 
@@ -266,7 +266,7 @@ def test_list_is_left_of_the_details_on_a_large_screen() -> None:
 
 
 def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:
-    absent = Inspection(KEY, copies=(copy(owners()[0], {}),))
+    absent = KeyInspection(KEY, copies=(copy(owners()[0], {}),))
     unheard = replace(absent, copies=(*absent.copies, KeyCopy(owners()[1], 0)))
     lines = [replica_summary(each, owners()) for each in (whole(), forked(), absent, unheard)]
     assert [line.tone for line in lines] == ["good", "warn", "plain", "warn"]

@@ -29,7 +29,7 @@ from tui.draw.frame import Frame, ScreenLink, style_by_id
 from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import latest_change
+from tui.screens.members.gossip_tree import latest_membership_change
 from tui.screens.members.screen import paint
 from tui.view.format import abbreviate_names
 from tui.view.model import ClusterView
@@ -77,7 +77,7 @@ def test_matrix_paints_any_number_of_nodes(count: int) -> None:
 
 
 def test_the_news_is_the_latest_change() -> None:
-    news = latest_change(scene_at(BACK))
+    news = latest_membership_change(scene_at(BACK))
     assert news is not None
     assert (news.subject, next(iter(news.holders.values())).state.label) == ("n4", "alive")
 

@@ -53,7 +53,7 @@ from tui.status.details.metrics import (
     PLOTS,
     PlotName,
     axis_end_us,
-    convergence_series,
+    convergence_seconds_series,
     gauge_curves,
     latency_curves,
     membership_changes,
@@ -259,7 +259,7 @@ def test_change_that_is_still_spreading_is_drawn_separately() -> None:
     view = replace(view, disagreements=(*view.disagreements, last))
     found = membership_changes(view, DEAD)
     assert found[-1].open
-    known, spreading = convergence_series(found, DEAD, time_axis_span_us(found, DEAD), 40)
+    known, spreading = convergence_seconds_series(found, DEAD, time_axis_span_us(found, DEAD), 40)
     assert [value for value in spreading if value is not None] == [2.0]
     assert any(known)
     text = "\n".join(paint(replace(scene_at(DEAD), view=view, plot="agreement"), 120, 36).lines())

@@ -30,7 +30,7 @@ from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.dashboard.selection import Selection, apply_shortcut
 from tui.names import ScreenName
-from tui.screens.observed.picture import PARTS, health_per_arc
+from tui.screens.observed.picture import PARTS, worst_health_per_arc
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.observed import ring_availability
@@ -109,7 +109,10 @@ def test_a_tiny_range_without_owners_is_drawn() -> None:
     cluster = failing()
     layout = build_layout(replace(TEMPLATE, quorum=0), {999: [A], 1_000: [D], 2**32 - 1: [B]})
     live = ring_availability(cluster.view, cluster.at, layout).live
-    assert health_per_arc(layout, live, PARTS) == (Health.CRITICAL, *[Health.FULL] * (PARTS - 1))
+    assert worst_health_per_arc(layout, live, PARTS) == (
+        Health.CRITICAL,
+        *[Health.FULL] * (PARTS - 1),
+    )
 
 
 def test_status_json_reports_the_same_data() -> None:

@@ -12,7 +12,11 @@ from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, RECOVERED, SECOND, scene_at
 from tui.scene import Scene
 from tui.screens.recovery.screen import paint
-from tui.status.details.stage_durations import RUNS_MAX, comparable_incidents, stage_durations
+from tui.status.details.stage_durations import (
+    RUNS_MAX,
+    earlier_incidents_with_same_fault,
+    stage_durations,
+)
 
 SIZES = [(120, 36), (80, 24)]
 
@@ -105,7 +109,7 @@ def test_interrupted_and_skipped_stages_are_not_counted() -> None:
 
 def test_only_the_most_recent_earlier_incidents_are_compared() -> None:
     many = [earlier(1.0, ago) for ago in range(900, 900 - 40 * 12, -40)]
-    runs = comparable_incidents([*many, done()], many[-1])
+    runs = earlier_incidents_with_same_fault([*many, done()], many[-1])
     assert len(runs) == RUNS_MAX
     assert runs == many[-1 - RUNS_MAX : -1]
 

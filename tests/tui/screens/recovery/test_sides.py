@@ -22,8 +22,8 @@ from tui.screens.panels.cluster_picture import node_boxes
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.screens.recovery.side_rings import netsplit_sides_with_rings
 from tui.screens.registry import paint_screen
-from tui.status.state.placement import Health, ring_health_on_side
-from tui.status.state.sides import network_sides, one_way_cuts
+from tui.status.state.placement import Health, ring_health_on_netsplit_side
+from tui.status.state.sides import links_cut_one_way, network_sides
 
 
 def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
@@ -32,7 +32,8 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
     """
     minority, majority = netsplit_sides_with_rings(scene)
     healths = [
-        ring_health_on_side(scene.view, ring, side.nodes) for side, ring in (minority, majority)
+        ring_health_on_netsplit_side(scene.view, ring, side.nodes)
+        for side, ring in (minority, majority)
     ]
     assert [{*health.partitions} for health in healths] == [
         {Health.DEGRADED, Health.CRITICAL},
@@ -82,9 +83,9 @@ def test_one_way_cut_is_drawn_with_its_direction() -> None:
     run = Run(Setup(1, 3, duration_us=SECOND, rooms=0, answers_per_s=0), (episode,))
     scenes = run.scenes()
     scene = next(scenes)
-    assert one_way_cuts(scene.view) == [("n2", "n1")]
+    assert links_cut_one_way(scene.view) == [("n2", "n1")]
     lines = paint_screen("home", scene, 120, 36).lines()
     assert "n2 cannot send to n1" in lines[1]
     assert any("✕" in line[:58] for line in lines[3:28])
     run.simulation.apply_action(ManualFault("cut", "n1,n2"))
-    assert not one_way_cuts(next(scenes).view)
+    assert not links_cut_one_way(next(scenes).view)

@@ -29,9 +29,9 @@ from tests.tui.story import (
 from tui.draw.cluster_drawing import ClusterDiagram, RingMarker, draw_cluster
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.node_box import NodeBox
-from tui.draw.node_layout import overlaps
+from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, Segment
+from tui.draw.ring_band import Arc, RingSegment
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import paint_ring_panel
@@ -286,12 +286,12 @@ def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
         frame = draw_cluster(ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin), 94, 44)
         ((y, line),) = ((y, line) for y, line in enumerate(frame.lines()) if "cat meow" in line)
         surroundings = Box(line.index("cat meow"), y - 1, len("cat meow"), 3)
-        assert not overlaps(surroundings, (Box(*hit[:4]) for hit in frame.hits)), partition
+        assert not overlaps_any(surroundings, (Box(*hit[:4]) for hit in frame.hits)), partition
 
 
 def test_the_marks_keep_their_distance_from_the_caption_of_a_key() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
-    segments = tuple(Segment(partition / 64, "1") for partition in range(64))
+    segments = tuple(RingSegment(partition / 64, "1") for partition in range(64))
     for partition in range(0, 64, 3):
         pin = RingMarker((partition + 0.5) / 64, ("cat",), f"partition {partition}")
         drawing = ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin, segments=segments)

@@ -27,11 +27,11 @@ from tui.screens.keys.screen import paint
 from tui.status.details.key_detail import (
     KEY_CHARS_MAX,
     KEY_EVENTS_MAX,
-    count_replaced_values,
+    count_overwritten_values,
     key_history,
     truncate_key,
 )
-from tui.view.key_inspection import Inspection, KeyCopy
+from tui.view.key_inspection import KeyCopy, KeyInspection
 from tui.view.model import ClusterView
 from tui.view.trace import Trace, extend_trace
 
@@ -81,7 +81,7 @@ def copies() -> tuple[KeyCopy, ...]:
 def scene(doing: list[tuple[int, NodeId, Payload]] = DOING) -> Scene:
     still = scene_at(DEAD)
     view = replace(still.view, trace=trace(doing))
-    return replace(still, view=view, inspection=Inspection(KEY, copies=copies()))
+    return replace(still, view=view, inspection=KeyInspection(KEY, copies=copies()))
 
 
 def shown(scene: Scene, width: int = 120, height: int = 36) -> list[str]:
@@ -122,9 +122,9 @@ def test_history_omits_future_events() -> None:
 
 def test_replaced_values_are_counted() -> None:
     assert (
-        count_replaced_values(copies()) == 2
+        count_overwritten_values(copies()) == 2
     )  # n1 has written three versions, and only the third remains.
-    assert count_replaced_values(()) == 0
+    assert count_overwritten_values(()) == 0
 
 
 @pytest.mark.wording
@@ -136,7 +136,7 @@ def test_replaced_value_names_the_replica_that_replaced_it() -> None:
 
 @pytest.mark.wording
 def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
-    past = replace(scene(), inspection=Inspection(KEY, why_not="This is the past."))
+    past = replace(scene(), inspection=KeyInspection(KEY, why_not="This is the past."))
     rows = shown(past)
     assert any("Only a sample of operations" in row for row in rows)
     assert any("n1" in row and "read repair updated n5" in row for row in rows)
@@ -144,7 +144,7 @@ def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
 
 @pytest.mark.wording
 def test_empty_history_shows_a_message() -> None:
-    quiet = replace(scene(), inspection=Inspection("nobody/knows"))
+    quiet = replace(scene(), inspection=KeyInspection("nobody/knows"))
     assert any("no operation on this key" in row for row in shown(quiet))
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
-from tui.status.details.key_detail import key_hash_partition_owners
+from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.stale_reads import annotate_stale_read
 from tui.view.key_operation import KeyOperation, describe_operation
 
@@ -23,7 +23,7 @@ def run(*steps):
     list, so 0 to 2 are its owners and 3 and 4 are fallback nodes.
     """
     view, history = view_at(QUIET), []
-    owners = key_hash_partition_owners("cat", view.nodes[N1].ring)[2]
+    owners = key_hash_partition_and_owners("cat", view.nodes[N1].ring)[2]
     nodes = [*owners, *(name for name in view.nodes if name not in owners)]
     for kind, values, outcome, quorum in steps:
         operation = KeyOperation(kind, "cat", node=N1, outcome=outcome)

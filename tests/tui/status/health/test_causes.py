@@ -25,7 +25,7 @@ from tui.fold.fold import fold
 from tui.status.health.alarms import alarms
 from tui.status.health.causes import CAUSES
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.restarts import restart_wait_reason
+from tui.status.health.restarts import reason_to_delay_restart
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 from tui.view.model import ClusterView
 
@@ -139,9 +139,9 @@ def test_no_false_alarm(changes: Changes) -> None:
 
 def test_wait_continues_a_rolling_update_unless_rooms_cannot_run() -> None:
     updated = replace(TALLY, digest="bbbb", quarantined=("r1",), quarantined_count=1)
-    assert not restart_wait_reason(five_nodes({"n1": {"room_code": updated}}), QUIET)
+    assert not reason_to_delay_restart(five_nodes({"n1": {"room_code": updated}}), QUIET)
     broken = replace(updated, missing_kinds=("tally",), unrunnable_count=1)
-    assert restart_wait_reason(five_nodes({"n1": {"room_code": broken}}), QUIET)
+    assert reason_to_delay_restart(five_nodes({"n1": {"room_code": broken}}), QUIET)
 
 
 def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> None:
@@ -149,7 +149,7 @@ def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> N
     cluster.wait(4)
     view = replay_without_diagnosis(cluster.facts)
     assert all(node.voting and node.room_code for node in view.nodes.values())
-    assert not restart_wait_reason(view, view.at)
+    assert not reason_to_delay_restart(view, view.at)
 
 
 def test_new_cluster_names_the_founder_that_it_waits_for() -> None:
@@ -167,7 +167,7 @@ def test_new_cluster_names_the_founder_that_it_waits_for() -> None:
 def test_founder_that_never_started_leaves_no_spare() -> None:
     cluster = ThreeVoters("n1", "n2")
     assert reasons(*inspected(cluster, "n1", "n2")) == []
-    assert restart_wait_reason(*inspected(cluster, "n1", "n2"))
+    assert reason_to_delay_restart(*inspected(cluster, "n1", "n2"))
     cluster.wait(3)
     assert reasons(*inspected(cluster, "n1", "n2")) == ["no-spare/founder-missing n3"]
     assert is_ready(snapshot_of(cluster, "n1"))
@@ -180,7 +180,7 @@ def test_wait_waits_for_a_founder_without_a_vote() -> None:
     copying = replace(node, voting=replace(node.voting, role="empty"))
     starting = replace(view, nodes={**view.nodes, node.name: copying})
     assert reasons(starting, now) == []
-    assert restart_wait_reason(starting, now)
+    assert reason_to_delay_restart(starting, now)
     late = replace(copying, started_at=now - 6 * SECOND)
     lasting = replace(view, nodes={**view.nodes, node.name: late})
     assert reasons(lasting, now) == ["no-spare/founder-without-vote n3"]
@@ -258,9 +258,9 @@ def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_r
         cluster.ask(name, LeaveCommand())
         cluster.wait(3)
         assert reasons(*inspected(cluster, *others)) == []
-        assert restart_wait_reason(*inspected(cluster, *others))
+        assert reason_to_delay_restart(*inspected(cluster, *others))
         assert all(is_ready(snapshot_of(cluster, other)) for other in others)
         cluster.start(name)
         cluster.wait(3)
-        assert not restart_wait_reason(*inspected(cluster, *THREE))
+        assert not reason_to_delay_restart(*inspected(cluster, *THREE))
     replay_without_diagnosis(cluster.facts)

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.masters import dual_master_us
+from cluster.analysis.masters import split_brain_duration_us
 from cluster.facts import Fact
 from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
@@ -114,12 +114,12 @@ def test_pause_interrupts_a_period_of_leadership() -> None:
         (N1, KILLED + 3 * SECOND, 0),
     ]
     assert reigns[0].ended == KILLED
-    assert dual_master_us(reigns, at) == 900 * MS
+    assert split_brain_duration_us(reigns, at) == 900 * MS
 
 
 def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
     reigns = view_at(THROWN, two_masters).court.terms
-    assert dual_master_us(reigns, THROWN) == HEALED + 150 * MS - USURPED
+    assert split_brain_duration_us(reigns, THROWN) == HEALED + 150 * MS - USURPED
 
 
 # --- screens -------------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from cluster.facts import (
     OperationRates,
     PulseReported,
 )
-from cluster.lab.quiz_load import LoadHistory
+from cluster.lab.quiz_load import WorkloadHistory
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RecentOperations
 from tests.tui.status.diagnoses import figures, shown, shown_text
@@ -154,7 +154,7 @@ def test_availability_claim_fails_while_operations_fail() -> None:
 
 
 def test_write_outage_is_measured_although_reads_succeed() -> None:
-    log = LoadHistory(0, 0)
+    log = WorkloadHistory(0, 0)
     for at in range(0, 10 * SECOND, SECOND // 10):
         write = at % SECOND != 0
         operation = log.begin_operation("write" if write else "read", "k", at)

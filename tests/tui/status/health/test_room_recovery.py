@@ -12,7 +12,7 @@ from tests.tui.rooms_story import KILLED, settled
 from tests.tui.story import fall
 from tui.fold.fold import fold
 from tui.fold.rooms import RoomRecoveryTracker
-from tui.status.health.rooms import check_rooms, describe_room_health
+from tui.status.health.rooms import check_rooms, room_health_findings
 from tui.view.model import ClusterView
 from tui.view.rooms import RoomsRecovery
 
@@ -42,7 +42,7 @@ def test_recovery_is_no_warning_if_its_rooms_already_run_elsewhere() -> None:
     (recovery,) = view.rooms.recoveries
     assert not recovery.ended
     assert check_rooms(view, view.at).healthy
-    assert describe_room_health(view, view.at) == []
+    assert room_health_findings(view, view.at) == []
 
 
 def test_outdated_gossip_does_not_end_the_recovery_of_a_killed_node() -> None:

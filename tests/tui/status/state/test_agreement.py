@@ -33,7 +33,7 @@ from tests.tui.story import (
 )
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import latest_change
+from tui.screens.members.gossip_tree import latest_membership_change
 from tui.screens.members.screen import paint
 from tui.status.state.agreement import (
     disagrees_with_majority,
@@ -42,9 +42,9 @@ from tui.status.state.agreement import (
     split_sides,
 )
 from tui.status.state.coverage import (
-    common_ring,
+    live_replica_histogram,
+    most_common_ring,
     node_states,
-    partitions_by_replica_count,
     replicas_per_member,
 )
 from tui.status.text.event_log import isolated_nodes_text
@@ -56,7 +56,7 @@ N3 = NodeId("n3")
 def test_a_quiet_cluster_agrees() -> None:
     judged = member_agreement(view_at(QUIET), QUIET)
     assert judged.all_agree
-    assert judged.agreeing_count == len(judged.observers) == 5
+    assert judged.agreeing_node_count == len(judged.observers) == 5
     assert judged.disputed_since == 0
     assert judged.majority_state(N4) is MemberState.ALIVE
 
@@ -74,7 +74,7 @@ def test_only_live_observers_count() -> None:
 def test_lagging_node_is_named_with_its_delay() -> None:
     judged = member_agreement(view_at(SUSPECTED), SUSPECTED)
     assert not judged.all_agree
-    assert judged.agreeing_count == 3
+    assert judged.agreeing_node_count == 3
     assert judged.differing[N3] == (N4,)
     assert judged.subjects[N4].late == (N3,)
     assert judged.stale_since(N3) == judged.disputed_since == KILLED + 310 * MS
@@ -129,7 +129,7 @@ def test_views_in_a_split_agree_only_within_each_side() -> None:
     view = view_at(at, split_story)
     judged = member_agreement(view, at)
     for name in judged.observers:
-        columns = judged.opinions_on_side_of(name)
+        columns = judged.opinions_on_netsplit_side_of(name)
         assert not any(
             disagrees_with_majority(view.nodes[name], columns[other]) for other in view.nodes
         )
@@ -177,7 +177,7 @@ def test_late_news_of_a_return_is_not_a_split() -> None:
 
 
 def test_every_partition_replica_is_counted() -> None:
-    ring = common_ring(view_at(QUIET).nodes, QUIET)
+    ring = most_common_ring(view_at(QUIET).nodes, QUIET)
     assert ring is not None
     assert sum(replicas_per_member(ring).values()) == 192
     assert max(replicas_per_member(ring).values()) == 41
@@ -185,7 +185,7 @@ def test_every_partition_replica_is_counted() -> None:
 
 def test_dead_owner_does_not_serve_and_one_suspicion_changes_nothing() -> None:
     view = view_at(DEAD)
-    counts = partitions_by_replica_count(view.nodes, member_agreement(view, DEAD), DEAD)
+    counts = live_replica_histogram(view.nodes, member_agreement(view, DEAD), DEAD)
     assert counts == (0, 0, 41, 23)
     doubt = {
         n: replace(node, process="running") if n == N4 else node for n, node in view.nodes.items()
@@ -193,19 +193,19 @@ def test_dead_owner_does_not_serve_and_one_suspicion_changes_nothing() -> None:
     at = KILLED + 330 * MS
     early = {**view_at(at).nodes, N4: replace(view_at(at).nodes[N4], process="running")}
     judged = member_agreement(replace(view, nodes=early), at)
-    assert partitions_by_replica_count(early, judged, at) == (0, 0, 0, 64)
-    assert partitions_by_replica_count(
+    assert live_replica_histogram(early, judged, at) == (0, 0, 0, 64)
+    assert live_replica_histogram(
         doubt, member_agreement(replace(view, nodes=doubt), DEAD), DEAD
     ) == (0, 0, 41, 23)
 
 
 def test_replica_in_transfer_does_not_serve() -> None:
     view = view_at(QUIET)
-    ring = common_ring(view.nodes, QUIET)
+    ring = most_common_ring(view.nodes, QUIET)
     assert ring is not None
     owned = next(p for p, o in enumerate(ring.owners) if ring.members.index(N3) in o)
     nodes = {**view.nodes, N3: replace(view.nodes[N3], filling=1, filling_partitions=(owned,))}
-    assert partitions_by_replica_count(nodes, member_agreement(view, QUIET), QUIET) == (0, 0, 1, 63)
+    assert live_replica_histogram(nodes, member_agreement(view, QUIET), QUIET) == (0, 0, 1, 63)
 
 
 def test_story_extends_past_the_death() -> None:
@@ -232,7 +232,7 @@ def isolated() -> ClusterView:
 
 def test_beliefs_of_an_isolated_node_are_not_news() -> None:
     view = isolated()
-    news = latest_change(Scene(view, view.at))
+    news = latest_membership_change(Scene(view, view.at))
     assert news is not None
     assert news.subject == "n2"
     assert news.unaware == ()

@@ -13,7 +13,7 @@ from tests.tui.screens.ring_scenes import cluster_of, redis
 from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
 from tui.scene import Scene
 from tui.status.state.agreement import member_agreement
-from tui.status.state.coverage import common_ring, partitions_by_replica_count
+from tui.status.state.coverage import live_replica_histogram, most_common_ring
 from tui.status.state.placement import (
     Health,
     hash_tag,
@@ -25,7 +25,7 @@ from tui.view.model import ClusterView
 
 
 def health_counts(scene: Scene) -> list[int]:
-    ring = common_ring(scene.view.nodes, scene.now)
+    ring = most_common_ring(scene.view.nodes, scene.now)
     assert ring is not None
     partitions = ring_health(scene.view, ring, member_agreement(scene.view, scene.now)).partitions
     return [partitions.count(level) for level in Health]
@@ -37,7 +37,7 @@ def test_health_agrees_with_the_counts_of_the_verdict() -> None:
         scene_at(KILLED + 5 * SECOND, split_story),
     )
     for scene in (cluster_of(5), cluster_of(7, "n2", "n3"), filling, split):
-        none, one, two, three = partitions_by_replica_count(
+        none, one, two, three = live_replica_histogram(
             scene.view.nodes, member_agreement(scene.view, scene.now), scene.now
         )
         assert health_counts(scene) == [three, two, one + none]
@@ -62,7 +62,7 @@ def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
     ("key", "slot"), [("123456789", 0x31C3), ("foo", 12182), ("somekey", 11058), ("a{foo}b", 12182)]
 )
 def test_redis_key_has_the_slot_that_redis_documents(key: str, slot: int) -> None:
-    ring = common_ring(redis().view.nodes, redis().now)
+    ring = most_common_ring(redis().view.nodes, redis().now)
     assert ring is not None
     location = locate_key(redis().view, ring, key)
     assert location is not None

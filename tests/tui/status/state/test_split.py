@@ -15,7 +15,7 @@ from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.screens.recovery import screen as recovery
 from tui.status.state.agreement import member_agreement
-from tui.status.state.coverage import common_ring, partitions_by_replica_count
+from tui.status.state.coverage import live_replica_histogram, most_common_ring
 from tui.status.text.event_log import isolated_nodes_text
 from tui.view.model import ClusterView
 
@@ -29,14 +29,14 @@ def split() -> ClusterView:
 
 def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
     view = split()
-    judged, ring = member_agreement(view, AT), common_ring(view.nodes, AT)
+    judged, ring = member_agreement(view, AT), most_common_ring(view.nodes, AT)
     assert ring is not None
     left = {ring.members.index(N1), ring.members.index(N2)}
     expected = [0] * 4
     for owners in ring.owners:
         here = sum(owner in left for owner in owners)
         expected[max(here, len(owners) - here)] += 1
-    counts = partitions_by_replica_count(view.nodes, judged, AT)
+    counts = live_replica_histogram(view.nodes, judged, AT)
     assert counts == tuple(expected)
     assert counts[1] == 0, "of three owners two are always together"
 

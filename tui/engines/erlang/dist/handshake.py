@@ -79,7 +79,7 @@ class CookieError(PersistentError):
     default_kind = "auth"
 
 
-class StuckError(ErlangError):
+class NodeHungError(ErlangError):
     """Raised when the node accepts a connection or a call but doesn't respond in time."""
 
     default_kind = "timeout"
@@ -91,7 +91,7 @@ class NoResponseError(ErlangError):
     default_kind = "unreachable"
 
 
-class FullError(ErlangError):
+class NodeAtCapacityError(ErlangError):
     """Raised when the node closes a new connection immediately. This usually means that the node
     can't start another process to handle the connection.
     """

@@ -66,7 +66,7 @@ class BlockedProcess(Struct, frozen=True):
         return 0 < self.postponed < POSTPONED_MIN
 
 
-class _BlockedCandidate(NamedTuple):
+class _PossiblyBlockedProcess(NamedTuple):
     process: Pid
     is_supervisor: bool
     function: Term
@@ -97,11 +97,11 @@ class BlockedProcessReader:
 
     async def refresh(self) -> None:
         """Scan the node's processes, and update `blocked`."""
-        rows, machines = await self._remote.eval_lists(SUSPECTS, 2)
+        rows, machines = await self._remote.evaluate_to_lists(SUSPECTS, 2)
         suspects = {suspect.process: suspect for suspect in _parse_blocked_candidates(rows)}
         calls = await self._read_queued_calls([*suspects])
         postponed = await self.machines.read(as_pids(machines))
-        suspects |= {pid: _BlockedCandidate(pid, False, ()) for pid in postponed}
+        suspects |= {pid: _PossiblyBlockedProcess(pid, False, ()) for pid in postponed}
         calls |= {pid: each.oldest for pid, each in postponed.items()}
         starting = [pid for pid, suspect in suspects.items() if suspect.is_starting_child]
         # Listing links pauses a large supervisor, so it is done only from the second read on.
@@ -145,7 +145,7 @@ class BlockedProcessReader:
         """
         if not servers:
             return {}
-        short, mailboxes = await self._remote.eval_lists(QUEUED_CALLS, 2, Servers=[*servers])
+        short, mailboxes = await self._remote.evaluate_to_lists(QUEUED_CALLS, 2, Servers=[*servers])
         return {
             process: tags
             for process, mailbox in zip(as_pids(short), mailboxes, strict=False)
@@ -156,7 +156,7 @@ class BlockedProcessReader:
     async def _read_newest_children(self, supervisors: list[Pid]) -> dict[Pid, Pid]:
         if not supervisors:
             return {}
-        (newest,) = await self._remote.eval_lists(NEWEST_LINKS, 1, Some=[*supervisors])
+        (newest,) = await self._remote.evaluate_to_lists(NEWEST_LINKS, 1, Some=[*supervisors])
         return {
             supervisor: child
             for supervisor, child in zip(supervisors, newest, strict=False)
@@ -166,7 +166,7 @@ class BlockedProcessReader:
     async def _read_monitor_targets(self, callers: list[Pid]) -> dict[Pid, tuple[ProcessRef, ...]]:
         if not callers:
             return {}
-        (monitors,) = await self._remote.eval_lists(MONITORS, 1, Some=[*callers])
+        (monitors,) = await self._remote.evaluate_to_lists(MONITORS, 1, Some=[*callers])
         return {
             caller: tuple(parse_monitors(as_list(entries)))
             for caller, entries in zip(callers, monitors, strict=False)
@@ -176,7 +176,7 @@ class BlockedProcessReader:
         """Return the registered name and the label of each process that is still alive."""
         if not processes:
             return {}
-        infos, initial_calls = await self._remote.eval_lists(DESCRIBED, 2, Some=[*processes])
+        infos, initial_calls = await self._remote.evaluate_to_lists(DESCRIBED, 2, Some=[*processes])
         labels: dict[Pid, tuple[str, str]] = {}
         for process, info, initial_call in zip(processes, infos, initial_calls, strict=False):
             if isinstance(info, list):
@@ -187,10 +187,10 @@ class BlockedProcessReader:
         return labels
 
 
-def _parse_blocked_candidates(rows: list[Term]) -> Iterator[_BlockedCandidate]:
+def _parse_blocked_candidates(rows: list[Term]) -> Iterator[_PossiblyBlockedProcess]:
     for row in rows:
         match row:
             case ((module, _, _), Pid() as process, tuple() as function):
-                yield _BlockedCandidate(process, module == "supervisor", function)
+                yield _PossiblyBlockedProcess(process, module == "supervisor", function)
             case _:
                 pass

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from cluster.values.observed import NOT_REPORTED, GroupView
-from tui.engines.erlang.dist.handshake import StuckError
+from tui.engines.erlang.dist.handshake import NodeHungError
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.programs import HORDE_STATUSES
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError, map_field
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient, get_map_value
 from tui.engines.erlang.readers.libraries import (
     BACKOFF_INITIAL_S,
     MEMBERS_MAX,
@@ -86,7 +86,7 @@ class HordeState(Struct, frozen=True):
         voters = voters if len(voters) % 2 else voters[1:]
         return 2 * sum(members[member] == ALIVE for member in voters) > len(voters)
 
-    def group_view(self, reachable: Set[NodeId]) -> GroupView:
+    def membership_view(self, reachable: Set[NodeId]) -> GroupView:
         """Return the live and unavailable members for display.
 
         A member that isn't in `reachable` counts as unavailable, because Horde doesn't use it.
@@ -105,7 +105,9 @@ def possible_horde_names(registered: Set[str]) -> list[Atom]:
     return [Atom(name) for name in sorted(registered) if f"{name}.Crdt" in registered]
 
 
-async def find_hordes(remote: RpcClient, node: NodeId, registered: Set[str]) -> list[HordeState]:
+async def find_horde_instances(
+    remote: RpcClient, node: NodeId, registered: Set[str]
+) -> list[HordeState]:
     """Return the Horde registries and supervisors among the registered names. The returned states
     don't include member lists.
     """
@@ -139,9 +141,9 @@ class HordeReader:
         if self.state.responds or await self._may_retry():
             await self._read_server_state()
         if not self.state.responds:
-            raise UnreadableError("the server does not respond")
+            raise RemoteReadError("the server does not respond")
         if self.state.members is None:
-            raise UnreadableError(UNEXPECTED)
+            raise RemoteReadError(UNEXPECTED)
 
     async def _may_retry(self) -> bool:
         return (
@@ -165,7 +167,7 @@ class HordeReader:
             *map(self._remote.send_call, requests), return_exceptions=True
         )
         for response in responses:
-            if isinstance(response, BaseException) and not isinstance(response, StuckError):
+            if isinstance(response, BaseException) and not isinstance(response, NodeHungError):
                 raise response
         usable = [response for response in responses if not isinstance(response, BaseException)]
         members = _parse_member_statuses(usable[0]) if len(usable) == len(requests) else None
@@ -178,11 +180,11 @@ class HordeReader:
         self._backoff_s = 0.0
         state = replace(state, members=members, responds=True)
         if members is not None and not state.is_registry:
-            active = map_field(usable[1], "active")
+            active = get_map_value(usable[1], "active")
             state = replace(state, children=active if isinstance(active, int) else NOT_REPORTED)
             try:
                 state = await self._with_member_statuses(state, members)
-            except UnreadableError:
+            except RemoteReadError:
                 self.state = state  # The checks then treat every connected member as alive.
                 raise
         self.state = state
@@ -192,16 +194,16 @@ class HordeReader:
     ) -> HordeState:
         results = await self._remote.evaluate(HORDE_STATUSES, Server=state.process)
         fields = results[0] if results else None
-        info = map_field(fields, "members_info")
+        info = get_map_value(fields, "members_info")
         if not isinstance(info, Map):
-            raise UnreadableError(UNEXPECTED)
+            raise RemoteReadError(UNEXPECTED)
         statuses = {
-            _parse_member(key): str(map_field(value, "status")) for key, value in info.pairs
+            _parse_member(key): str(get_map_value(value, "status")) for key, value in info.pairs
         }
         return replace(
             state,
             members={member: statuses[member] for member in members if member in statuses},
-            needs_quorum=map_field(fields, "distribution_strategy") == QUORUM_STRATEGY,
+            needs_quorum=get_map_value(fields, "distribution_strategy") == QUORUM_STRATEGY,
         )
 
 

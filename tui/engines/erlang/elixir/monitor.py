@@ -25,8 +25,8 @@ from tui.engines.erlang.mesh import ConnectedNodes
 from tui.engines.erlang.readers.libraries import (
     ASKED_MAX,
     UNKNOWN,
-    ClusterNames,
-    Horde,
+    HordeSummary,
+    RegisteredNames,
     count_shards,
 )
 from tui.engines.erlang.replies import strip_elixir_prefix
@@ -156,7 +156,7 @@ class ApplicationMonitor:
         node = self._nodes[row.name]
         reader, reachable = node.reader, node.connected_nodes.nodes | {row.name}
         hordes = [
-            horde.group_view(reachable)
+            horde.membership_view(reachable)
             for horde in reader.horde_states
             if horde.members is not None
         ]
@@ -170,7 +170,7 @@ class ApplicationMonitor:
 
     def _named_processes(self) -> tuple[NamedProcess, ...] | None:
         readers = [node.reader for node in self._nodes.values()]
-        if not readers or not all(reader.has_read(NAMES_TOPIC) for reader in readers):
+        if not readers or not all(reader.has_job_run_once(NAMES_TOPIC) for reader in readers):
             return None
         registries = [names for reader in readers for names in reader.names.values()]
         return tuple(process for names in registries for process in names.local)
@@ -211,12 +211,14 @@ def _application_state_of(node: _MonitoredNode, now: int) -> ApplicationState:
     )
 
 
-def _summarize_horde(horde: HordeState, names: RegistryNames | None) -> Horde:
-    summary = ClusterNames()
+def _summarize_horde(horde: HordeState, names: RegistryNames | None) -> HordeSummary:
+    summary = RegisteredNames()
     if names is not None:
         first = tuple(process.name for process in names.local[:ASKED_MAX])
-        summary = ClusterNames(names.total, UNKNOWN if names.skipped else len(names.local), first)
-    return Horde(
+        summary = RegisteredNames(
+            names.total, UNKNOWN if names.skipped else len(names.local), first
+        )
+    return HordeSummary(
         horde.name,
         None if horde.members is None else tuple(sorted(horde.member_nodes())),
         summary if horde.is_registry else None,

@@ -25,11 +25,11 @@ from tui.engines.erlang.elixir.names import NAMES_MAX, RegistryNames, read_regis
 from tui.engines.erlang.elixir.presence import Presences, count_rows_to_scan, read_presences
 from tui.engines.erlang.elixir.programs import INVENTORY
 from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
 from tui.engines.erlang.elixir.rings import RingReader
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.elixir.traffic import read_traffic
-from tui.engines.erlang.readers.libraries import Tracker
+from tui.engines.erlang.readers.libraries import PresenceTracker
 from tui.engines.erlang.readers.processes import CALL_S
 from tui.engines.erlang.replies import SubjectAndReason, as_atoms
 from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
@@ -68,7 +68,7 @@ CALLEES_TOPIC: Final = "for deadlocks"
 TRAFFIC_TOPIC: Final = "the traffic"
 
 
-class _Job(Struct):
+class _PeriodicReadJob(Struct):
     """The schedule and the latest outcome of one periodic read."""
 
     task: asyncio.Task[None]
@@ -87,7 +87,7 @@ class ApplicationReader:
         """Whether the node is shutting down."""
         self.names: dict[str, RegistryNames] = {}
         self.pubsubs: dict[str, PubSubState] = {}
-        self.trackers: tuple[Tracker, ...] = ()
+        self.trackers: tuple[PresenceTracker, ...] = ()
         """The trackers whose presences are read."""
         self.presences = Presences()
         self.traffic: dict[NodeId, PeerTraffic] = {}
@@ -105,21 +105,23 @@ class ApplicationReader:
         self._clock = clock
         self._tables: frozenset[str] = frozenset()
         self._hordes: dict[Pid, HordeReader] = {}
-        self._jobs: dict[str, _Job] = {}
+        self._jobs: dict[str, _PeriodicReadJob] = {}
         """The reads, by the subject that completes "Could not check ..."."""
 
     @property
     def horde_states(self) -> list[HordeState]:
         return [reader.state for reader in self._hordes.values()]
 
-    def has_read(self, job_name: str) -> bool:
+    def has_job_run_once(self, job_name: str) -> bool:
         """Return whether at least one read of a topic has ended, even if it failed."""
         return job_name in self._jobs and self._jobs[job_name].completed > 0
 
     @property
     def is_first_read_running(self) -> bool:
         """Whether some part of the node's state hasn't been evaluated yet."""
-        if not self.has_read(NAMES_TOPIC) or not all(map(self.has_read, self._jobs)):
+        if not self.has_job_run_once(NAMES_TOPIC) or not all(
+            map(self.has_job_run_once, self._jobs)
+        ):
             return True
         scan = self._jobs.get(BLOCKED_TOPIC)
         return scan is not None and scan.completed < FIRST_SCANS and self.servers.has_suspects
@@ -130,7 +132,7 @@ class ApplicationReader:
         return any(server.blocked_s < CALL_S for server in self.servers.blocked) or any(
             not job.task.done() and self._clock() - job.started_at > SLOW_S and not job.failure
             for horde_state in self.horde_states
-            if (job := self._jobs.get(_members_job_name(horde_state)))
+            if (job := self._jobs.get(_horde_read_job_name(horde_state)))
         )
 
     def skipped_checks(self) -> Iterator[SubjectAndReason]:
@@ -171,9 +173,9 @@ class ApplicationReader:
             (TRAFFIC_TOPIC, TRAFFIC_EVERY_S, lambda: self._read_traffic(peers)),
             (BLOCKED_TOPIC, scan_s, lambda: self._read_blocked_processes(process_count)),
         ]
-        if self.has_read(INVENTORY_TOPIC):
+        if self.has_job_run_once(INVENTORY_TOPIC):
             reads += [
-                (_members_job_name(h.state), state_s, h.refresh) for h in self._hordes.values()
+                (_horde_read_job_name(h.state), state_s, h.refresh) for h in self._hordes.values()
             ]
             reads += [
                 (NAMES_TOPIC, max(state_s, names_s), self._read_process_names),
@@ -185,7 +187,7 @@ class ApplicationReader:
             every_s = max(state_s, rows_s / (URGENT_SPEEDUP if urgent else 1))
             reads.append((PRESENCES_TOPIC, every_s, lambda: self._read_presences(peers)))
         if self.called_names or self.callees:
-            reads.append((CALLEES_TOPIC, scan_s, self._resolve_called_names))
+            reads.append((CALLEES_TOPIC, scan_s, self._resolve_awaited_server_pids))
         return [task for read in reads if (task := self._start_if_due(*read))]
 
     async def close(self) -> None:
@@ -206,7 +208,9 @@ class ApplicationReader:
             self._run_read_job(job_name, read), name=f"{job_name} of {self._node}"
         )
         self._jobs[job_name] = (
-            _Job(task, now, job.completed, job.failure) if job else _Job(task, now)
+            _PeriodicReadJob(task, now, job.completed, job.failure)
+            if job
+            else _PeriodicReadJob(task, now)
         )
         return task
 
@@ -215,7 +219,7 @@ class ApplicationReader:
         try:
             await read()
             job.failure = ""
-        except UnreadableError as error:
+        except RemoteReadError as error:
             job.failure = str(error)
         except ErlangError as error:
             if error.kind == "closed":  # The next poll reports the lost connection.
@@ -226,11 +230,11 @@ class ApplicationReader:
     async def _discover_libraries(self) -> None:
         results = await self._remote.evaluate(INVENTORY)
         if len(results) != 3 or not all(isinstance(result, list) for result in results[1:]):
-            raise UnreadableError(UNEXPECTED)
+            raise RemoteReadError(UNEXPECTED)
         status, names, tables = results
         self.is_stopping = isinstance(status, tuple) and status[:1] == ("stopping",)
         self.registered, self._tables = frozenset(as_atoms(names)), frozenset(as_atoms(tables))
-        instances = await horde.find_hordes(self._remote, self._node, self.registered)
+        instances = await horde.find_horde_instances(self._remote, self._node, self.registered)
         previous = self._hordes
         self._hordes = {
             state.process: previous.get(state.process)
@@ -238,7 +242,7 @@ class ApplicationReader:
             for state in instances
         }
         for process in previous.keys() - self._hordes.keys():
-            if job := self._jobs.pop(_members_job_name(previous[process].state), None):
+            if job := self._jobs.pop(_horde_read_job_name(previous[process].state), None):
                 job.task.cancel()
 
     async def _read_traffic(self, peers: frozenset[NodeId]) -> None:
@@ -248,13 +252,13 @@ class ApplicationReader:
     async def _read_blocked_processes(self, process_count: int) -> None:
         try:
             if process_count > PROCESSES_MAX:
-                raise UnreadableError(f"the node has over {PROCESSES_MAX:,} processes")
+                raise RemoteReadError(f"the node has over {PROCESSES_MAX:,} processes")
             await self.servers.refresh()
-        except (UnreadableError, ErlangError):
+        except (RemoteReadError, ErlangError):
             self.servers = BlockedProcessReader(self._remote, self._clock)
             raise
 
-    async def _resolve_called_names(self) -> None:
+    async def _resolve_awaited_server_pids(self) -> None:
         names = sorted(self.called_names)
         processes = await self._remote.send_calls([whereis(name) for name in names])
         pairs = zip(names, processes, strict=True)
@@ -272,5 +276,5 @@ class ApplicationReader:
         self.presences = Presences(copies, self._clock())
 
 
-def _members_job_name(state: HordeState) -> str:
+def _horde_read_job_name(state: HordeState) -> str:
     return f"the members of {state.label}"

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import PRESENCE_DIGESTS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
-from tui.engines.erlang.readers.libraries import UNKNOWN, Tracker
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
+from tui.engines.erlang.readers.libraries import UNKNOWN, PresenceTracker
 from tui.engines.erlang.replies import as_integer, strip_elixir_prefix
 
 ROWS_MAX: Final = 2_000_000
@@ -24,7 +24,7 @@ STALE_S: Final = 4.0
 """Seconds after which an unchanged copy is stale. A tracker broadcasts every 1.5 s by default."""
 
 
-class PresenceCopy(NamedTuple):
+class PresenceReplica(NamedTuple):
     """The presences of one node in the tables of one tracker."""
 
     total: int
@@ -35,30 +35,30 @@ class PresenceCopy(NamedTuple):
 class Presences(NamedTuple):
     """The result of one read of a node."""
 
-    copies: Mapping[tuple[str, NodeId], PresenceCopy] = {}
+    copies: Mapping[tuple[str, NodeId], PresenceReplica] = {}
     """The presences by the tracker's name and the node that tracks them."""
     read_at: float = 0.0
 
 
-class StaleCopy(NamedTuple):
+class StalePresenceReplica(NamedTuple):
     tracker: str
     origin: NodeId
     holder: NodeId
-    copy: PresenceCopy
+    copy: PresenceReplica
 
 
-def count_rows_to_scan(trackers: Iterable[Tracker], node_count: int) -> int:
+def count_rows_to_scan(trackers: Iterable[PresenceTracker], node_count: int) -> int:
     return node_count * sum(tracker.presences for tracker in trackers)
 
 
 async def read_presences(
-    remote: RpcClient, trackers: Sequence[Tracker], origins: Sequence[NodeId]
-) -> dict[tuple[str, NodeId], PresenceCopy]:
+    remote: RpcClient, trackers: Sequence[PresenceTracker], origins: Sequence[NodeId]
+) -> dict[tuple[str, NodeId], PresenceReplica]:
     """Summarize the presences of each origin in each tracker. Raises UnreadableError."""
     if any(tracker.presences == UNKNOWN for tracker in trackers):
-        raise UnreadableError("they could not be counted")
+        raise RemoteReadError("they could not be counted")
     if count_rows_to_scan(trackers, len(origins)) > ROWS_MAX:
-        raise UnreadableError("there are too many")
+        raise RemoteReadError("there are too many")
     copies, anything, clock = {}, Atom("_"), Atom("$1")
     for tracker in trackers:
         tables = [Atom(f"{tracker.name}_shard{number}") for number in range(tracker.shards)]
@@ -67,31 +67,31 @@ async def read_presences(
             [((anything, anything, ((Atom(origin), anything), clock)), [], [clock])]
             for origin, _ in scans
         ]
-        totals, digests = await remote.eval_lists(
+        totals, digests = await remote.evaluate_to_lists(
             PRESENCE_DIGESTS, 2, Some=[table for _, table in scans], Selections=selections
         )
         if not len(totals) == len(digests) == len(scans):
-            raise UnreadableError(UNEXPECTED)
+            raise RemoteReadError(UNEXPECTED)
         for number, origin in enumerate(origins):
             shards = slice(number * len(tables), (number + 1) * len(tables))
-            copy = PresenceCopy(sum(map(as_integer, totals[shards])), tuple(digests[shards]))
+            copy = PresenceReplica(sum(map(as_integer, totals[shards])), tuple(digests[shards]))
             copies[strip_elixir_prefix(tracker.name), origin] = copy
     return copies
 
 
-class StaleCopyTracker:
+class StalePresenceDetector:
     """Times the copies that differ from their originals."""
 
     def __init__(self) -> None:
         self.is_measuring = False
         """Whether a copy that differed when it was first compared might still turn out stale."""
         self._compared: set[tuple[str, NodeId, NodeId]] = set()
-        self._differing: dict[StaleCopy, tuple[float, bool]] = {}
+        self._differing: dict[StalePresenceReplica, tuple[float, bool]] = {}
         """The time since which each copy has differed, and whether it did so from the start."""
 
     def find_stale_copies(
         self, nodes: Mapping[NodeId, Presences], links: Iterable[tuple[NodeId, NodeId]]
-    ) -> list[StaleCopy]:
+    ) -> list[StalePresenceReplica]:
         """Compare the given pairs of an origin and a holder, and return the stale copies."""
         compared, differing, stale = set(), {}, []
         for origin, holder in links:
@@ -102,7 +102,7 @@ class StaleCopyTracker:
                     continue
                 compared.add((tracker, origin, holder))
                 if copy != original:
-                    key = StaleCopy(tracker, origin, holder, copy)
+                    key = StalePresenceReplica(tracker, origin, holder, copy)
                     is_first = (tracker, origin, holder) not in self._compared
                     since, _ = differing[key] = self._differing.get(key, (max(times), is_first))
                     stale += [key] if min(times) - since >= STALE_S else []

@@ -13,11 +13,11 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    info_values_expr,
     length_expr,
     literal,
     map_expr,
-    repeat_expr,
+    process_info_values_expr,
+    repeat_per_process_expr,
     select_expr,
     take_expr,
     tuple_elements_expr,
@@ -44,7 +44,7 @@ def _process_infos_expr(pids_var: str, items: Constant) -> Term:
     return map_expr("erlang", "process_info", variable(pids_var), arguments)
 
 
-def _key_values_expr(pairs: Term, key: Constant) -> Term:
+def _proplist_values_expr(pairs: Term, key: Constant) -> Term:
     """Return an expression for the values that `key` has in a list of `{Key, Value}` tuples."""
     return select_expr(pairs, [((key, _FIRST), [], [_FIRST])])
 
@@ -63,7 +63,9 @@ INVENTORY: Final = build_program(
 """A program that returns whether the node is stopping, its registered names and its named tables."""
 INIT_STATUS: Final = build_program((("Status", call("init", "get_status")),), ("Status",))
 """A program that returns whether the node is starting, has started or is stopping."""
-_SEND_COUNTERS: Final = repeat_expr([Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")])
+_SEND_COUNTERS: Final = repeat_per_process_expr(
+    [Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")]
+)
 TRAFFIC: Final = build_program(
     (
         ("All", call("erlang", "system_info", literal(Atom("dist_ctrl")))),
@@ -82,8 +84,14 @@ TRAFFIC: Final = build_program(
 RING_DIGESTS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Rings", map_expr("ets", "lookup", variable("Some"), repeat_expr(Atom("ring")))),
-        ("Digests", map_expr("erlang", "phash2", variable("Rings"), repeat_expr(2**32))),
+        (
+            "Rings",
+            map_expr("ets", "lookup", variable("Some"), repeat_per_process_expr(Atom("ring"))),
+        ),
+        (
+            "Digests",
+            map_expr("erlang", "phash2", variable("Rings"), repeat_per_process_expr(2**32)),
+        ),
         ("Sizes", map_expr("erlang", "external_size", variable("Rings"))),
     ),
     ("Digests", "Sizes"),
@@ -95,7 +103,10 @@ PRESENCE_DIGESTS: Final = build_program(
         ("Clocks", map_expr("ets", "select", variable("Some"), variable("Selections"))),
         ("Totals", map_expr("erlang", "length", variable("Clocks"))),
         ("Sorted", map_expr("lists", "sort", variable("Clocks"))),
-        ("Digests", map_expr("erlang", "phash2", variable("Sorted"), repeat_expr(2**32))),
+        (
+            "Digests",
+            map_expr("erlang", "phash2", variable("Sorted"), repeat_per_process_expr(2**32)),
+        ),
     ),
     ("Totals", "Digests"),
 )
@@ -161,7 +172,7 @@ _CALLBACK_MODULE: Final[Constant] = [
 ]
 
 
-def _most_monitored_expr(pids_var: str, limit: int) -> Term:
+def _most_monitored_pids_expr(pids_var: str, limit: int) -> Term:
     """Return an expression for the monitored processes in the list variable `pids_var`, starting with
     the one that has the most monitors.
     """
@@ -181,10 +192,10 @@ def _only_gen_statems_expr(pids_var: str) -> Term:
     functions = call("lists", "duplicate", length_expr(pids_var), literal(Atom("callback_mode")))
     arities = call("lists", "duplicate", length_expr(pids_var), literal(0))
     flags = map_expr("erlang", "function_exported", modules, functions, arities)
-    return _key_values_expr(call("lists", "zip", flags, variable(pids_var)), Atom("true"))
+    return _proplist_values_expr(call("lists", "zip", flags, variable(pids_var)), Atom("true"))
 
 
-_CURRENT_FUNCTIONS: Final = info_values_expr("current_function")
+_CURRENT_FUNCTIONS: Final = process_info_values_expr("current_function")
 _KNOWN_SERVERS: Final = select_expr(variable("Rows"), _IS_SERVER)
 _POSSIBLE_SERVERS: Final = select_expr(variable("Rows"), _MAY_BE_SERVER)
 SUSPECTS: Final = build_program(
@@ -196,10 +207,10 @@ SUSPECTS: Final = build_program(
         ),
         ("Pairs", call("lists", "zip", variable("Infos"), variable("All"))),
         ("Hibernating", select_expr(variable("Pairs"), _IS_HIBERNATING)),
-        ("Watched", _most_monitored_expr("Hibernating", SUSPECTS_MAX)),
+        ("Watched", _most_monitored_pids_expr("Hibernating", SUSPECTS_MAX)),
         ("Awake", select_expr(variable("Pairs"), _IS_IDLE_MACHINE)),
         ("Idle", call("lists", "append", variable("Awake"), _only_gen_statems_expr("Watched"))),
-        ("Machines", _most_monitored_expr("Idle", MACHINES_MAX)),
+        ("Machines", _most_monitored_pids_expr("Idle", MACHINES_MAX)),
         ("Busy", select_expr(variable("Pairs"), _HAS_PENDING_WORK)),
         ("Some", take_expr(variable("Busy"), CANDIDATES_MAX)),
         ("Count", length_expr("Some")),
@@ -221,12 +232,15 @@ _SERVER_INFO: Final = call(
 WATCHERS: Final = build_program(
     (
         ("Info", _SERVER_INFO),
-        ("All", call("lists", "append", _key_values_expr(variable("Info"), Atom("monitored_by")))),
+        (
+            "All",
+            call("lists", "append", _proplist_values_expr(variable("Info"), Atom("monitored_by"))),
+        ),
         ("Pids", select_expr(variable("All"), [(_FIRST, [(Atom("is_pid"), _FIRST)], [_ROW])])),
         ("First", take_expr(variable("Pids"), SHORT_QUEUE_MAX)),
         ("Local", select_expr(variable("First"), [(_FIRST, [_IS_LOCAL], [_ROW])])),
         ("Functions", _process_infos_expr("Local", Atom("current_function"))),
-        ("Bytes", _key_values_expr(variable("Info"), Atom("memory"))),
+        ("Bytes", _proplist_values_expr(variable("Info"), Atom("memory"))),
     ),
     ("First", "Functions", "Bytes"),
 )
@@ -241,10 +255,12 @@ POSTPONED_CALLS: Final = build_program(
         (
             "Data",
             call(
-                "lists", "append", take_expr(_key_values_expr(variable("Parts"), Atom("data")), 1)
+                "lists",
+                "append",
+                take_expr(_proplist_values_expr(variable("Parts"), Atom("data")), 1),
             ),
         ),
-        ("Events", call("lists", "last", _key_values_expr(variable("Data"), [*b"Postponed"]))),
+        ("Events", call("lists", "last", _proplist_values_expr(variable("Data"), [*b"Postponed"]))),
         ("Tags", call("lists", "reverse", select_expr(variable("Events"), _POSTPONED_CALL_TAGS))),
         ("Total", length_expr("Tags")),
         ("Oldest", take_expr(variable("Tags"), SHORT_QUEUE_MAX)),
@@ -269,7 +285,9 @@ QUEUED_CALLS: Final = build_program(
         ("Count", length_expr("Some")),
         (
             "Tags",
-            map_expr("ets", "match_spec_run", info_values_expr("messages", []), _CALL_FILTERS),
+            map_expr(
+                "ets", "match_spec_run", process_info_values_expr("messages", []), _CALL_FILTERS
+            ),
         ),
     ),
     ("Some", "Tags"),
@@ -280,7 +298,7 @@ call in their mailboxes. The requests themselves stay on the node.
 NEWEST_LINKS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Newest", map_expr("lists", "max", info_values_expr("links", [0]))),
+        ("Newest", map_expr("lists", "max", process_info_values_expr("links", [0]))),
     ),
     ("Newest",),
 )

@@ -15,7 +15,7 @@ from msgspec import Struct
 from cluster.values.members import NodeId
 from cluster.values.observed import GroupView
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
 from tui.engines.erlang.replies import as_atoms, as_pids, strip_elixir_prefix
 from tui.engines.erlang.rpc.calls import ADAPTER_SUFFIX, PERSISTENT_TERM, PUBSUB_SCOPE, RemoteCall
 
@@ -58,15 +58,15 @@ async def read_pubsubs(remote: RpcClient, node: NodeId) -> dict[str, PubSubState
     """
     groups = await remote.call("pg", "which_groups", PUBSUB_SCOPE)
     if not isinstance(groups, list):
-        raise UnreadableError(UNEXPECTED)
+        raise RemoteReadError(UNEXPECTED)
     matches = [match for group in as_atoms(groups) if (match := _SHARD.fullmatch(group))]
     if len(matches) > SHARDS_MAX:
-        raise UnreadableError(f"the node has over {SHARDS_MAX} shards")
+        raise RemoteReadError(f"the node has over {SHARDS_MAX} shards")
     responses = await remote.send_calls(
         [RemoteCall("pg", "get_members", (PUBSUB_SCOPE, Atom(match[0]))) for match in matches]
     )
     if not all(isinstance(response, list) for response in responses):
-        raise UnreadableError(UNEXPECTED)
+        raise RemoteReadError(UNEXPECTED)
     shards_by_name: dict[str, dict[int, frozenset[NodeId]]] = {}
     for match, response in zip(matches, responses, strict=True):
         members = frozenset(NodeId(str(process.node)) for process in as_pids(response))

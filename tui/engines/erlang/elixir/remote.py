@@ -15,7 +15,7 @@ BATCH_MAX: Final = 64
 UNEXPECTED: Final = "the response has an unexpected format"
 
 
-class UnreadableError(Exception):
+class RemoteReadError(Exception):
     """Raised when a node responds, but the requested data can't be read. The message says why."""
 
 
@@ -49,9 +49,9 @@ class RpcClient:
             case ("value", tuple() as results, _):
                 return results
             case _:
-                raise UnreadableError("the node could not evaluate the query")
+                raise RemoteReadError("the node could not evaluate the query")
 
-    async def eval_lists(
+    async def evaluate_to_lists(
         self, expression: Term, list_count: int, **variables: Term
     ) -> list[list[Term]]:
         """Evaluate a program that returns `list_count` lists. Raises UnreadableError for any other
@@ -60,11 +60,11 @@ class RpcClient:
         results = await self.evaluate(expression, **variables)
         lists = [result for result in results if isinstance(result, list)]
         if len(lists) != list_count:
-            raise UnreadableError(UNEXPECTED)
+            raise RemoteReadError(UNEXPECTED)
         return lists
 
 
-def map_field(structure: CallResult | None, key: str) -> Term | None:
+def get_map_value(structure: CallResult | None, key: str) -> Term | None:
     """Return the value of an atom key in a map or an Elixir struct, or None if there is none."""
     pairs = structure.pairs if isinstance(structure, Map) else ()
     return next((value for name, value in pairs if name == key), None)

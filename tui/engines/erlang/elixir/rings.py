@@ -13,7 +13,7 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import RING_DIGESTS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, map_field
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, get_map_value
 from tui.engines.erlang.elixir.syntax import format_name
 from tui.engines.erlang.replies import as_integer, as_list, strip_elixir_prefix
 from tui.engines.erlang.rpc.calls import CallResult
@@ -58,7 +58,7 @@ class RingReader:
         layouts: dict[str, RingLayout] = {}
         some: list[Term] = [*map(Atom, rings[:RINGS_MAX])]
         digests, sizes = (
-            await self._remote.eval_lists(RING_DIGESTS, 2, Some=some) if some else ([], [])
+            await self._remote.evaluate_to_lists(RING_DIGESTS, 2, Some=some) if some else ([], [])
         )
         for table, digest, size in zip(rings, digests, sizes, strict=False):
             name = names[table]
@@ -81,7 +81,7 @@ def parse_ring(rows: CallResult) -> RingLayout | None:
     """Parse `[{ring, %HashRing{}}]`, or return None if it is malformed."""
     row = next(iter(as_list(rows)), None)
     ring = row[-1] if isinstance(row, tuple) and row else None
-    tree, members = map_field(ring, "ring"), map_field(ring, "nodes")
+    tree, members = get_map_value(ring, "ring"), get_map_value(ring, "nodes")
     if not isinstance(tree, tuple) or len(tree) != 2 or not isinstance(members, list):
         return None
     owners: dict[int, list[NodeId]] = {}

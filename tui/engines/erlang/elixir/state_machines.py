@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import POSTPONED_CALLS, WATCHERS
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
 from tui.engines.erlang.replies import as_integer
 
 IN_CALL: Final = (Atom("gen"), Atom("do_call"), 4)
@@ -45,22 +45,24 @@ class PostponedCallReader:
         failures: dict[Pid, str] = {}
         for machine in machines:
             try:
-                if calls := await self._read_machine(machine):
+                if calls := await self._read_postponed_calls(machine):
                     postponed[machine] = calls
-            except UnreadableError as error:
+            except RemoteReadError as error:
                 failures[machine] = str(error)
         self.skipped = {pid: failures[pid] for pid in failures if pid in self.failures}
         self.failures = failures
         return postponed
 
-    async def _read_machine(self, machine: Pid) -> PostponedCalls | None:
-        watchers, functions, sizes = await self._remote.eval_lists(WATCHERS, 3, Server=machine)
+    async def _read_postponed_calls(self, machine: Pid) -> PostponedCalls | None:
+        watchers, functions, sizes = await self._remote.evaluate_to_lists(
+            WATCHERS, 3, Server=machine
+        )
         # A process on another node can't be examined from here, so it might be a caller.
         has_caller = ("current_function", IN_CALL) in functions or len(functions) < len(watchers)
         if not has_caller or self._cleared.get(machine) == watchers:
             return None
         if sum(map(as_integer, sizes)) > MACHINE_BYTES_MAX:
-            raise UnreadableError(f"it uses over {MACHINE_BYTES_MAX // 1_000_000} MB")
+            raise RemoteReadError(f"it uses over {MACHINE_BYTES_MAX // 1_000_000} MB")
         results: object = await self._remote.evaluate(POSTPONED_CALLS, Server=machine)
         match results:
             case (0, []):
@@ -69,4 +71,4 @@ class PostponedCallReader:
             case (int(total), [_, *_] as tags) if all(isinstance(t, tuple) and t for t in tags):
                 return PostponedCalls(as_integer(total), list(tags))
             case _:
-                raise UnreadableError(UNEXPECTED)
+                raise RemoteReadError(UNEXPECTED)

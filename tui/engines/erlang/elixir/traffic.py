@@ -11,7 +11,7 @@ from collections.abc import Set
 from cluster.values.members import NodeId
 from cluster.values.observed import NOT_REPORTED, PeerTraffic
 from tui.engines.erlang.elixir.programs import TRAFFIC
-from tui.engines.erlang.elixir.remote import UNEXPECTED, RpcClient, UnreadableError
+from tui.engines.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
 from tui.engines.erlang.readers.stopped_applications import proplist_items
 from tui.engines.erlang.replies import as_list, parse_bytes_by_category, unwrap_ok
 
@@ -23,7 +23,7 @@ async def read_traffic(remote: RpcClient, peers: Set[NodeId]) -> dict[NodeId, Pe
     """
     results = await remote.evaluate(TRAFFIC)
     if len(results) != 3:
-        raise UnreadableError(UNEXPECTED)
+        raise RemoteReadError(UNEXPECTED)
     total, names, responses = results
     traffic: dict[NodeId, PeerTraffic] = {}
     if total != len(as_list(names)):

@@ -33,7 +33,7 @@ from tui.engines.erlang.health import links as health_links
 from tui.engines.erlang.health import mnesia as erlang_mnesia
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import build_health_evidence
-from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
+from tui.engines.erlang.rabbitmq.health import check_metadata_locks, find_broker_problems
 from tui.engines.erlang.readers.global_locks import find_stuck_locks
 from tui.engines.erlang.readers.limits import find_resources_near_limit
 from tui.engines.erlang.readers.processes import (
@@ -45,7 +45,7 @@ from tui.engines.erlang.readers.processes import (
 )
 from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import NodeStates, UnreachableNodes
-from tui.engines.findings import CandidateFinding, FindingTracker
+from tui.engines.findings import CandidateFinding, FindingDebouncer
 from tui.view.format import duration, joined, with_verb
 
 LASTS_US: Final = 2_500_000
@@ -79,7 +79,7 @@ class ErlangHealthChecker:
     """The health checks for an Erlang cluster. The checker tracks when each problem first appeared."""
 
     def __init__(self) -> None:
-        self._tracker = FindingTracker()
+        self._tracker = FindingDebouncer()
         self.broker_evidence: Evidence | None = None
         """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
 
@@ -110,18 +110,18 @@ class ErlangHealthChecker:
         broker_problems = tuple(find_broker_problems(cluster))
         candidates = (
             *broker_problems,
-            *find_blocked_metadata({} if stuck else brokers),
+            *check_metadata_locks({} if stuck else brokers),
             *erlang_mnesia.find_mnesia_partitions(others),
-            *erlang_mnesia.find_separate_databases(others),
+            *erlang_mnesia.check_unjoined_schemas(others),
             *erlang_mnesia.find_unavailable_tables(others, unreachable.hung),
             *erlang_mnesia.find_hanging_operations(others, stuck),
             *erlang_mnesia.find_tables_without_majority(others, unreachable.hung),
             *erlang_mnesia.find_stopped_mnesia(others),
             *_report_hung_nodes(states, stuck),
-            *_find_lost_nodes(unreachable, linked),
-            *_find_absent_nodes(unreachable),
+            *_check_lost_nodes(unreachable, linked),
+            *_check_absent_seed_nodes(unreachable),
             *erlang_mnesia.find_missing_replicas(others, unreachable),
-            *_find_starting_applications(others, now),
+            *_check_hung_application_starts(others, now),
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
             # Channels queue up on working brokers while they wait for a failed one.
@@ -135,7 +135,7 @@ class ErlangHealthChecker:
             *_report_dropped_connections(unreachable.full & linked),
             *_report_unreachable_peers(unreachable.never_reached & linked),
             # RabbitMQ knows its members, so any other former peer was a tool such as rabbitmqctl.
-            *_find_former_peers({} if brokers else states, epmd_nodes | unreachable.other_cookie),
+            *_check_former_peers({} if brokers else states, epmd_nodes | unreachable.other_cookie),
         )
         findings, unsettled = self._tracker.update(
             (
@@ -171,7 +171,7 @@ def _report_hung_nodes(states: NodeStates, names: frozenset[NodeId]) -> Iterator
         yield Finding("member-away", impact, cause, nodes, short_cause=short, subcode="node-stuck")
 
 
-def _find_lost_nodes(
+def _check_lost_nodes(
     unreachable: UnreachableNodes, connected: frozenset[NodeId]
 ) -> Iterator[Finding]:
     for name in sorted(connected & {*unreachable.lost}):
@@ -185,7 +185,7 @@ def _find_lost_nodes(
         )
 
 
-def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
+def _check_absent_seed_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
     """Report the nodes that the user listed but that are down or unreachable. Every listed node is
     expected to be running.
     """
@@ -230,7 +230,7 @@ def _report_unreachable_peers(names: frozenset[NodeId]) -> Iterator[Finding]:
         yield Finding(OUT_OF_REACH, impact, cause, nodes, alarm=False, subcode="reachable-by-peers")
 
 
-def _find_former_peers(states: NodeStates, running: frozenset[NodeId]) -> Iterator[Finding]:
+def _check_former_peers(states: NodeStates, running: frozenset[NodeId]) -> Iterator[Finding]:
     """Report former peers, which the cluster knows only because it once lost a connection to them.
     Nodes in `running` are excluded.
     """
@@ -248,7 +248,7 @@ def _find_former_peers(states: NodeStates, running: frozenset[NodeId]) -> Iterat
 # --- applications ----------------------------------------------------------------------------------
 
 
-def _find_starting_applications(states: NodeStates, now: int) -> Iterator[Finding]:
+def _check_hung_application_starts(states: NodeStates, now: int) -> Iterator[Finding]:
     """Yield findings for applications that hang during startup, except on nodes that started
     recently.
     """

@@ -10,7 +10,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.transport import host_of
-from tui.engines.erlang.mesh import ConnectedNodes, component_by_node
+from tui.engines.erlang.mesh import ConnectedNodes, reachable_nodes_by_node
 from tui.engines.erlang.replies import NodeStates
 from tui.view.format import joined, with_verb
 
@@ -54,7 +54,7 @@ def partition_sides(states: NodeStates) -> list[list[NodeId]]:
     """Split the responding nodes into groups of connected nodes, and return the largest group
     first.
     """
-    parts = component_by_node(
+    parts = reachable_nodes_by_node(
         {name: ConnectedNodes(state.connected) for name, state in states.items()}
     )
     sides = [sorted(part & states.keys()) for part in {*parts.values()}]
@@ -134,7 +134,7 @@ def find_missing_links(states: NodeStates) -> Iterator[Finding]:
     yield Finding("links-missing", impact, nodes=affected, subcode="pair-not-connected")
 
 
-def partition_healing_advice(states: NodeStates) -> tuple[tuple[str, str], ...]:
+def healing_conditions_and_actions(states: NodeStates) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that explain how to heal a network partition."""
     condition = RECOVERY_NOTES[0][0]
     if any(state.broker for state in states.values()):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import Shell, shell_language_of
+from tui.engines.erlang.commands import ShellSyntax, shell_language_of
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import (
@@ -134,7 +134,7 @@ def find_mnesia_partitions(states: NodeStates) -> Iterator[Finding]:
             for first_side, second_side in combinations(sides, 2)
         )
         side_list = " | ".join(map(join_spaced, sides))
-        rejoin = _advise_partition_rejoin(running, sides)
+        rejoin = _diagnose_partition(running, sides)
         condition = "" if linked else "once they are connected, "
         impact = f"Mnesia is partitioned into {side_list}, and each side has its own data"
         yield Finding(
@@ -147,7 +147,7 @@ def find_mnesia_partitions(states: NodeStates) -> Iterator[Finding]:
         )
 
 
-def find_separate_databases(states: NodeStates) -> Iterator[Finding]:
+def check_unjoined_schemas(states: NodeStates) -> Iterator[Finding]:
     """Yield a notice for connected nodes of one application whose Mnesia schemas never joined.
 
     The schemas must have a table name in common, or one of them must be empty. Even then, they can
@@ -174,7 +174,7 @@ def find_separate_databases(states: NodeStates) -> Iterator[Finding]:
         )
 
 
-def _advise_partition_rejoin(running: NodeStates, sides: list[list[NodeId]]) -> _Diagnosis:
+def _diagnose_partition(running: NodeStates, sides: list[list[NodeId]]) -> _Diagnosis:
     """Return advice on how to reunite a partitioned Mnesia cluster. The advice preserves any table
     that exists on only one side of the partition.
     """
@@ -269,7 +269,9 @@ def find_unavailable_tables(states: NodeStates, stuck: frozenset[NodeId]) -> Ite
             if tables[name].copies <= tables[name].memory & {*missing}
         }
         shell = shell_language_of(states[stopped[0]] if stopped else None)
-        diagnosis = _plan_table_recovery(missing, hung, stopped, len(names), memory_only, shell)
+        diagnosis = _diagnose_unavailable_tables(
+            missing, hung, stopped, len(names), memory_only, shell
+        )
     else:
         diagnosis = _Diagnosis("tables-loading", "Mnesia has not loaded a copy yet")
     start = () if hung else tuple(missing)
@@ -286,13 +288,13 @@ def find_unavailable_tables(states: NodeStates, stuck: frozenset[NodeId]) -> Ite
     )
 
 
-def _plan_table_recovery(
+def _diagnose_unavailable_tables(
     unavailable: list[NodeId],
     hung: list[NodeId],
     stopped: list[NodeId],
     table_count: int,
     memory_only: set[str],
-    shell: Shell,
+    shell: ShellSyntax,
 ) -> _Diagnosis:
     """Return advice on how to bring back the nodes that have the newest replicas of unavailable
     tables.

@@ -13,7 +13,7 @@ from tui.engines.erlang.replies import NodeStates, UnreachableNodes
 from tui.engines.findings import connected_components
 
 
-class Availability(NamedTuple):
+class QueueAvailability(NamedTuple):
     """The replicas that a queue or Raft group can use on the best side of any partition."""
 
     replicas: ReplicaSet
@@ -72,14 +72,14 @@ class BrokerCluster:
         )
 
     @cached_property
-    def queue_availability(self) -> list[Availability]:
+    def queue_availability(self) -> list[QueueAvailability]:
         """The availability of each queue and Raft group, in alphabetical order."""
         sides: dict[frozenset[NodeId], set[ReplicaSet]] = {}
         for name in self.serving:
             sides.setdefault(self.serving_peers(name), set()).update(
                 self.brokers[name].replica_sets
             )
-        best: dict[tuple[str, str, str], Availability] = {}
+        best: dict[tuple[str, str, str], QueueAvailability] = {}
         for peers, replica_sets in sides.items():
             for replicas in replica_sets:
                 found = self._availability_among(replicas, peers)
@@ -88,7 +88,9 @@ class BrokerCluster:
                     best[key] = found
         return [best[key] for key in sorted(best)]
 
-    def _availability_among(self, replicas: ReplicaSet, peers: frozenset[NodeId]) -> Availability:
+    def _availability_among(
+        self, replicas: ReplicaSet, peers: frozenset[NodeId]
+    ) -> QueueAvailability:
         impaired = {
             name: impairment
             for name in replicas.members & self.brokers.keys()
@@ -106,4 +108,4 @@ class BrokerCluster:
         stopped = frozenset(name for name, why in impaired.items() if why == "stopped")
         if replicas.kind == "stream":  # A broken link stops a replica, and has its own finding.
             stopped = frozenset(name for name in stopped if peers <= self.serving_peers(name))
-        return Availability(replicas, usable, needed, stopped)
+        return QueueAvailability(replicas, usable, needed, stopped)

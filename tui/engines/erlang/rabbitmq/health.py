@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.rabbitmq.cluster import Availability, BrokerCluster
+from tui.engines.erlang.rabbitmq.cluster import BrokerCluster, QueueAvailability
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
@@ -28,7 +28,7 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_paused_brokers(cluster)
     yield from _find_unavailable_replica_sets(cluster)
     yield from _find_stopped_brokers(cluster)
-    yield from _find_refused_clients(cluster)
+    yield from _check_refused_connections(cluster)
     yield from _find_missing_members(cluster)
     yield from _find_brokers_outside_cluster(cluster)
     yield from _find_stopped_replicas(cluster)
@@ -123,7 +123,7 @@ def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
 
 def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report the queues and Raft groups for which no broker reaches enough replicas."""
-    groups: dict[str, list[Availability]] = {}
+    groups: dict[str, list[QueueAvailability]] = {}
     for each in (each for each in cluster.queue_availability if each.spare_replicas < 0):
         subcode = "no-queue-majority" if each.replicas.needs_majority else "queue-down"
         groups.setdefault(subcode if each.replicas.name else "no-metadata-majority", []).append(
@@ -219,7 +219,7 @@ def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
         )
 
 
-def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
+def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report running brokers that refuse some or all client connections."""
     for name, broker in cluster.brokers.items():
         if broker.closed_ports and not broker.in_maintenance:
@@ -317,7 +317,7 @@ def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:
         )
 
 
-def find_blocked_metadata(states: NodeStates) -> Iterator[Finding]:
+def check_metadata_locks(states: NodeStates) -> Iterator[Finding]:
     """Report a lock in the metadata store that blocks changes to queues, exchanges and bindings."""
     for node in sorted({state.lock.node for state in states.values() if state.lock}):
         yield Finding(

@@ -54,7 +54,7 @@ def _parse_member_nodes(nodes: Term) -> frozenset[NodeId]:
     return node_names([node for node, _ in nodes.pairs] if isinstance(nodes, Map) else nodes)
 
 
-def parse_stream_name_and_id(row: object) -> tuple[tuple[str, str], str] | None:
+def parse_vhost_name_and_stream_id(row: object) -> tuple[tuple[str, str], str] | None:
     """Return a stream's virtual host and name, and its ID. Return None if the row is unknown."""
     match row:
         case (("resource", bytes(host), "queue", bytes(name)), (bytes() | list()) as stream_id):
@@ -63,11 +63,11 @@ def parse_stream_name_and_id(row: object) -> tuple[tuple[str, str], str] | None:
             return None
 
 
-def running_stream_id(child: object) -> str | None:
+def running_stream_id(supervisor_child: object) -> str | None:
     """Return the stream ID of a supervisor's child, an empty string if the child doesn't run, or
     None if its form is unknown.
     """
-    match child:
+    match supervisor_child:
         case ((bytes() | list()) as stream_id, process, _, _):
             return _decode_text(stream_id) if isinstance(process, Pid) else ""
         case _:
@@ -82,18 +82,18 @@ def parse_raft_group(row: object) -> ReplicaSet | None:
     """Parse a row of `ra_leaderboard`. Return None if its form is unknown."""
     match row:
         case (Atom() as name, leader, [_, *_] as servers):
-            nodes = frozenset(map(_server_node, servers))
+            nodes = frozenset(map(_node_of_raft_server, servers))
             kind = "metadata store" if name == KHEPRI else "stream coordinator"
             return (
                 None
                 if NOBODY in nodes
-                else ReplicaSet(kind, nodes, _server_node(leader), str(name))
+                else ReplicaSet(kind, nodes, _node_of_raft_server(leader), str(name))
             )
         case _:
             return None
 
 
-def _server_node(server: object) -> NodeId:
+def _node_of_raft_server(server: object) -> NodeId:
     match server:
         case (_, Atom() as node):
             return NodeId(str(node))

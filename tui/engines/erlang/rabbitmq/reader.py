@@ -19,7 +19,7 @@ from tui.engines.erlang.rabbitmq.queues import (
     parse_queue,
     parse_raft_group,
     parse_raft_name_and_state,
-    parse_stream_name_and_id,
+    parse_vhost_name_and_stream_id,
     running_stream_id,
 )
 from tui.engines.erlang.rabbitmq.state import (
@@ -61,7 +61,7 @@ _STREAMS: Final = "RabbitMQ's stream replicas"
 _Row = TypeVar("_Row")
 
 
-def _get_env_call(name: str) -> RemoteCall:
+def _rabbit_setting_call(name: str) -> RemoteCall:
     return RemoteCall("application", "get_env", (Atom("rabbit"), Atom(name)))
 
 
@@ -72,15 +72,15 @@ _PHASE_CALLS: Final = (
     RemoteCall("rabbit", "is_running"),
     RemoteCall("rabbit", "is_booting"),
     whereis(Atom("rabbit_outside_app_process")),  # Restarts the broker after a partition.
-    _get_env_call("cluster_partition_handling"),
+    _rabbit_setting_call("cluster_partition_handling"),
     RemoteCall("ets", "select", match_specs.RAFT_GROUPS),
 )
 _SERVICE_CALLS: Final = (
     RemoteCall("rabbit_alarm", "get_alarms", (ALARMS_TIMEOUT_MS,)),
     eval_program_call(VIRTUAL_HOSTS, []),
     RemoteCall("ets", "select", match_specs.LISTENERS),
-    _get_env_call("tcp_listeners"),
-    _get_env_call("ssl_listeners"),
+    _rabbit_setting_call("tcp_listeners"),
+    _rabbit_setting_call("ssl_listeners"),
 )
 
 
@@ -106,7 +106,9 @@ class _BrokerReader:
         self._node, self._call = node, send_calls
         self.skipped: dict[str, str] = {}
 
-    def _skip_unless(self, check_name: str, is_understood: object, reason: str = _UNKNOWN) -> None:
+    def _mark_skipped_unless(
+        self, check_name: str, is_understood: object, reason: str = _UNKNOWN
+    ) -> None:
         if not is_understood:
             self.skipped.setdefault(check_name, reason)
 
@@ -114,13 +116,13 @@ class _BrokerReader:
         self, check_name: str, rows: object, parse: Callable[[Term], _Row | None]
     ) -> list[_Row]:
         parsed = [parse(row) for row in rows] if isinstance(rows, list) else [None]
-        self._skip_unless(check_name, None not in parsed)
+        self._mark_skipped_unless(check_name, None not in parsed)
         return [row for row in parsed if row is not None]
 
     async def read(self, version: str) -> Broker | None:
         running, booting, restarter, handling, raft_rows = await self._call([*_PHASE_CALLS])
         if running not in ("true", "false"):
-            self._skip_unless("the state of RabbitMQ", False)
+            self._mark_skipped_unless("the state of RabbitMQ", False)
             return None
         broker = Broker(
             _broker_phase(running, booting, restarter), store=await self._read_store_type(version)
@@ -135,7 +137,7 @@ class _BrokerReader:
             broker = broker._replace(members=khepri.members)
         if broker.phase != "running":
             return broker
-        self._skip_unless("the members of the RabbitMQ cluster", broker.members)
+        self._mark_skipped_unless("the members of the RabbitMQ cluster", broker.members)
         queues = await self._read_queues(broker.store)
         has_streams = any(queue.kind == "stream" for queue in queues)
         if not has_streams:
@@ -157,7 +159,7 @@ class _BrokerReader:
         numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.", version)
         series = tuple(map(int, numbers.groups())) if numbers else ()
         known = "masterless knows {}.{} to {}.{}".format(*OLDEST, *NEWEST)
-        self._skip_unless(
+        self._mark_skipped_unless(
             f"RabbitMQ {version or 'of an unknown version'}", OLDEST <= series <= NEWEST, known
         )
         if not series:
@@ -183,7 +185,7 @@ class _BrokerReader:
                 broker = broker._replace(preferred_nodes=node_names(nodes))
             case _:
                 mode = partition_handling
-        self._skip_unless("RabbitMQ's partition handling", mode in _PARTITION_HANDLINGS)
+        self._mark_skipped_unless("RabbitMQ's partition handling", mode in _PARTITION_HANDLINGS)
         return broker._replace(members=members, partition_handling=str(mode))
 
     async def _read_queues(self, store: MetadataStore | None) -> list[ReplicaSet]:
@@ -193,14 +195,14 @@ class _BrokerReader:
         for response in await self._call([RemoteCall("ets", "select", s) for s in selections]):
             rows = parse_ets_select_rows(response)
             limit = f"only the first {match_specs.QUEUES_MAX:,} are read"
-            self._skip_unless(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
+            self._mark_skipped_unless(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
             for queue in self._parse_rows(_QUEUES, rows, parse_queue):
                 queues[queue.virtual_host, queue.name] = queue
         if any(queue.kind == "stream" for queue in queues.values()):
             selection = match_specs.MNESIA_STREAMS if uses_mnesia else match_specs.KHEPRI_STREAMS
             (response,) = await self._call([RemoteCall("ets", "select", selection)])
             ids = self._parse_rows(
-                _STREAMS, parse_ets_select_rows(response), parse_stream_name_and_id
+                _STREAMS, parse_ets_select_rows(response), parse_vhost_name_and_stream_id
             )
             queues |= {
                 key: queues[key]._replace(raft_name=id_) for key, id_ in ids if key in queues
@@ -216,7 +218,7 @@ class _BrokerReader:
         (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])
         rows = parse_ets_select_rows(response)
         limit = f"only the first {match_specs.REPLICAS_MAX:,} are read"
-        self._skip_unless(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
+        self._mark_skipped_unless(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
         processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_name_and_state))
         absent = None if _REPLICAS in self.skipped else "stopped"
         return {name: why for name in raft_names if (why := processes.get(name, absent))}
@@ -228,7 +230,7 @@ class _BrokerReader:
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
-        self._skip_unless(
+        self._mark_skipped_unless(
             "RabbitMQ's alarms", isinstance(alarms, list), "the alarm handler did not respond"
         )
         return broker._replace(
@@ -241,7 +243,7 @@ class _BrokerReader:
     async def _is_in_maintenance(self) -> bool:
         call = RemoteCall("rabbit_maintenance", "is_being_drained_local_read", (Atom(self._node),))
         (response,) = await self._call([call])
-        self._skip_unless("RabbitMQ's maintenance mode", response in ("true", "false"))
+        self._mark_skipped_unless("RabbitMQ's maintenance mode", response in ("true", "false"))
         return response == "true"
 
     def _closed_ports(self, bound_ports: CallResult, settings: list[CallResult]) -> frozenset[int]:
@@ -263,7 +265,7 @@ class _BrokerReader:
                     n.decode(errors="replace") for n in stopped if isinstance(n, bytes)
                 )
             case _:
-                self._skip_unless("RabbitMQ's virtual hosts", False)
+                self._mark_skipped_unless("RabbitMQ's virtual hosts", False)
                 return frozenset()
 
 

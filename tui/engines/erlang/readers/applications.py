@@ -87,7 +87,7 @@ class _SupervisorChildren(Struct, frozen=True):
     first: list[Pid]
 
 
-class _Tree(Struct):
+class _SupervisionTree(Struct):
     """The supervisors and workers that have been read from a node's supervision trees so far."""
 
     processes: dict[Pid, _Process] = {}
@@ -116,7 +116,7 @@ class SupervisionTreeReader:
         `versions` maps each application to its version, and `process_count` is the node's process count.
         """
         names = list(versions)[:APPLICATIONS_MAX]
-        (masters,) = await self._eval_lists(MASTERS, [*map(Atom, names)], 1)
+        (masters,) = await self._evaluate_to_lists(MASTERS, [*map(Atom, names)], 1)
         if len(masters) != len(names):
             return ()
         master_pids = [pid if isinstance(pid, Pid) else None for pid in masters]
@@ -127,7 +127,9 @@ class SupervisionTreeReader:
             for name, master in zip(names, master_pids, strict=True)
         )
 
-    async def _eval_lists(self, program: Term, argument: Term, list_count: int) -> list[list[Term]]:
+    async def _evaluate_to_lists(
+        self, program: Term, argument: Term, list_count: int
+    ) -> list[list[Term]]:
         """Run an Erlang expression on the node, and return the lists that it produces.
 
         `list_count` is the expected number of lists. If the evaluation fails, all lists are empty.
@@ -139,9 +141,9 @@ class SupervisionTreeReader:
             case _:
                 return [[] for _ in range(list_count)]
 
-    async def _read_trees(self, app_masters: list[Pid], process_count: int) -> _Tree:
+    async def _read_trees(self, app_masters: list[Pid], process_count: int) -> _SupervisionTree:
         """Read the supervision trees below the application masters, one level at a time."""
-        tree = _Tree()
+        tree = _SupervisionTree()
         level: dict[Pid, Pid | None] = dict.fromkeys(app_masters)
         """The supervisors on the current level, each mapped to its parent."""
         master_of = {master: master for master in app_masters}
@@ -185,7 +187,7 @@ class SupervisionTreeReader:
                 if not 0 <= active <= WIDE:
                     wide[process] = _SupervisorChildren(active, [])
         if wide:
-            sampled, parents = await self._eval_lists(SAMPLED, max(1, process_count // 2), 2)
+            sampled, parents = await self._evaluate_to_lists(SAMPLED, max(1, process_count // 2), 2)
             for process, parent in zip(sampled, parents, strict=False):
                 match process, parent:
                     case Pid(), (_, Pid() as supervisor) if supervisor in wide:
@@ -194,7 +196,9 @@ class SupervisionTreeReader:
                     case _:
                         pass
         narrow = [process for process in parent_of if process not in wide]
-        counts, first_links = await self._eval_lists(LINKED, [*narrow], 2) if narrow else ([], [])
+        counts, first_links = (
+            await self._evaluate_to_lists(LINKED, [*narrow], 2) if narrow else ([], [])
+        )
         narrow_links = {
             process: self._children_from_links(total, first, parent_of[process])
             for process, total, first in zip(narrow, counts, first_links, strict=False)
@@ -217,7 +221,7 @@ class SupervisionTreeReader:
 
     async def _read_process_details(self, pids: list[Pid]) -> dict[Pid, _Process]:
         """Return the details of the given processes, omitting those that have exited."""
-        infos, initial_calls = await self._eval_lists(DESCRIBED_SUPERVISED, [*pids], 2)
+        infos, initial_calls = await self._evaluate_to_lists(DESCRIBED_SUPERVISED, [*pids], 2)
         return {
             process: _parse_process(parse_property_list(info), initial_call)
             for process, info, initial_call in zip(pids, infos, initial_calls, strict=False)
@@ -237,7 +241,7 @@ class SupervisionTreeReader:
         self._restarts = {n: count for n, count in self._restarts.items() if n in self._pid_by_name}
 
     def _walk_tree(
-        self, tree: _Tree, parent: Pid | None, depth: int = -1
+        self, tree: _SupervisionTree, parent: Pid | None, depth: int = -1
     ) -> Iterator[SupervisedProcess]:
         """Yield the descendants of `parent` in depth-first order."""
         for pid in tree.links[parent].first if parent in tree.links else ():

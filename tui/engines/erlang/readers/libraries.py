@@ -25,7 +25,7 @@ UNKNOWN = -1
 STRATEGIES = "Cluster.Strategy."
 
 
-class ClusterNames(Struct, frozen=True):
+class RegisteredNames(Struct, frozen=True):
     """The names in a cluster-wide process registry, as one node sees them."""
 
     count: int = UNKNOWN
@@ -37,13 +37,13 @@ class ClusterNames(Struct, frozen=True):
     """The first few names whose process runs on this node."""
 
 
-class Horde(Struct, frozen=True):
+class HordeSummary(Struct, frozen=True):
     """The state of one Horde registry or supervisor."""
 
     name: str
     members: tuple[str, ...] | None = None
     """The member nodes that this node knows. None if they couldn't be read."""
-    names: ClusterNames | None = None
+    names: RegisteredNames | None = None
     """The registered names. None for a supervisor."""
     children: int = UNKNOWN
     """Number of a supervisor's children that run on this node."""
@@ -51,7 +51,7 @@ class Horde(Struct, frozen=True):
     """Whether the Horde process responded."""
 
 
-class Tracker(Struct, frozen=True):
+class PresenceTracker(Struct, frozen=True):
     """The number of presences in one Phoenix tracker. The total includes all nodes, even those that
     disconnected recently.
     """
@@ -62,7 +62,7 @@ class Tracker(Struct, frozen=True):
     shards: int
 
 
-class Topology(Struct, frozen=True):
+class LibclusterTopology(Struct, frozen=True):
     """A libcluster topology and its node discovery strategy. Its configuration is not read."""
 
     name: str
@@ -74,10 +74,10 @@ class LibraryState(Struct, frozen=True):
     or its processes weren't found.
     """
 
-    hordes: tuple[Horde, ...] = ()
-    swarm: ClusterNames | None = None
-    trackers: tuple[Tracker, ...] = ()
-    topologies: tuple[Topology, ...] = ()
+    hordes: tuple[HordeSummary, ...] = ()
+    swarm: RegisteredNames | None = None
+    trackers: tuple[PresenceTracker, ...] = ()
+    topologies: tuple[LibclusterTopology, ...] = ()
     rings: tuple[str, ...] = ()
     """The names of the libring rings."""
     pubsubs: tuple[str, ...] = ()
@@ -114,7 +114,7 @@ def detected_library_names(libraries: LibraryState) -> set[str]:
     return {application for application, state in states.items() if state}
 
 
-def _format_horde(horde: Horde) -> str:
+def _format_horde(horde: HordeSummary) -> str:
     if not horde.answers:
         return "not responding"
     members = "members unreadable"
@@ -130,7 +130,7 @@ def _format_horde(horde: Horde) -> str:
     return f"{members}; {counted(horde.children, 'child', 'children')} here"
 
 
-def _format_names(names: ClusterNames) -> str:
+def _format_names(names: RegisteredNames) -> str:
     if names.count == UNKNOWN:
         return "names unreadable"
     description = counted(names.count, "name")
@@ -238,18 +238,18 @@ class LibraryReader:
 
     # --- individual libraries --------------------------------------------------------------------
 
-    async def _read_swarm(self) -> ClusterNames:
+    async def _read_swarm(self) -> RegisteredNames:
         """Count the names in Swarm's registry. If the registry is small, also list the names
         whose processes run on this node.
         """
         (count,) = await self._call([remote_calls.table_size_call(SWARM_TABLE)])
         if not isinstance(count, int):
-            return ClusterNames()
+            return RegisteredNames()
         if count > NAMES_MAX:
-            return ClusterNames(count)
+            return RegisteredNames(count)
         (entries,) = await self._call([remote_calls.SWARM_NAMES])
         if not isinstance(entries, list):
-            return ClusterNames(count)
+            return RegisteredNames(count)
         local_names: list[str] = []
         for entry in entries:
             match entry:
@@ -257,30 +257,32 @@ class LibraryReader:
                     if node == self._node:
                         local_names.append(self._format_name(name))
                 case _:
-                    return ClusterNames(count)
-        return ClusterNames(len(entries), len(local_names), tuple(sorted(local_names)[:ASKED_MAX]))
+                    return RegisteredNames(count)
+        return RegisteredNames(
+            len(entries), len(local_names), tuple(sorted(local_names)[:ASKED_MAX])
+        )
 
-    async def _read_tracker(self, name: Atom, registered: Collection[str]) -> Tracker:
+    async def _read_tracker(self, name: Atom, registered: Collection[str]) -> PresenceTracker:
         """Count a tracker's presences. Each shard stores them in an ETS table with the shard's
         name.
         """
         shards = count_shards(name, registered)
         if shards > SHARDS_MAX:
-            return Tracker(str(name), UNKNOWN, UNKNOWN, shards)
+            return PresenceTracker(str(name), UNKNOWN, UNKNOWN, shards)
         tables = [Atom(f"{name}_shard{n}") for n in range(shards)]
         totals = await self._call([remote_calls.table_size_call(table) for table in tables])
         local_counts = await self._call([*map(remote_calls.presence_count_call, tables)])
-        return Tracker(str(name), _sum_counts(totals), _sum_counts(local_counts), shards)
+        return PresenceTracker(str(name), _sum_counts(totals), _sum_counts(local_counts), shards)
 
-    async def _read_topologies(self, name: Atom) -> list[Topology]:
+    async def _read_topologies(self, name: Atom) -> list[LibclusterTopology]:
         """Return the running topologies, which are the children of a libcluster supervisor."""
         children = await self._servers.call(remote_calls.which_children_call(name))
-        topologies: list[Topology] = []
+        topologies: list[LibclusterTopology] = []
         for child in children[:ASKED_MAX] if isinstance(children, list) else []:
             match child:
                 case (topology, _, Atom("worker"), [Atom() as module]):  # pyrefly: ignore[bad-match]
                     topologies.append(
-                        Topology(self._format_name(topology), short_strategy_name(module))
+                        LibclusterTopology(self._format_name(topology), short_strategy_name(module))
                     )
                 case _:
                     pass

@@ -43,7 +43,7 @@ from tui.engines.erlang.replies import (
 from tui.engines.erlang.rpc import calls as remote_calls
 from tui.engines.erlang.rpc.calls import CallResult, RemoteCall
 from tui.engines.erlang.rpc.programs import LOCK_WAITERS, LOCKS, SLICE, TABLES
-from tui.engines.erlang.runtime_state import Distribution
+from tui.engines.erlang.runtime_state import DistributionSettings
 
 SLOW_POLL_EVERY_S: Final = 15.0
 PROCESSES_EVERY_S: Final = 4.0
@@ -109,7 +109,9 @@ class NodeReader:
         self._wait_for_trees_until = inf
         self._scan_interval_s = PROCESSES_EVERY_S
 
-    def record_check(self, check_name: str, has_data: bool, skip_reason: str = _NO_RESULT) -> None:
+    def record_if_check_skipped(
+        self, check_name: str, has_data: bool, skip_reason: str = _NO_RESULT
+    ) -> None:
         """Record whether the data for a health check could be read."""
         if has_data:
             self.responses.skipped.pop(check_name, None)
@@ -153,7 +155,7 @@ class NodeReader:
             self._record_scan_coverage(bool(previous))
             self._scan_interval_s = PROCESSES_EVERY_S
         except ErlangError:  # If the whole node is unresponsive, the next poll detects that.
-            self.record_check(_QUEUES, False, "the scan of the processes timed out")
+            self.record_if_check_skipped(_QUEUES, False, "the scan of the processes timed out")
             self._scan_interval_s = min(4 * self._scan_interval_s, PROCESSES_RETRY_S)
             self._due["processes"] = self._clock() + self._scan_interval_s
             return
@@ -176,11 +178,13 @@ class NodeReader:
         One scan without a result is normal after the number of processes has shrunk.
         """
         if not self.responses.busiest:
-            self.record_check(_QUEUES, has_earlier_scan)
+            self.record_if_check_skipped(_QUEUES, has_earlier_scan)
             return
         self._scanned_count += SLICE
         reason = f"only {self._scanned_count:,} processes have been examined so far"
-        self.record_check(_QUEUES, self._scanned_count >= self.responses.processes, reason)
+        self.record_if_check_skipped(
+            _QUEUES, self._scanned_count >= self.responses.processes, reason
+        )
 
     async def _update_lock_waiter_count(self) -> None:
         """Count the processes that wait for a `global` lock, if an application holds one."""
@@ -188,7 +192,9 @@ class NodeReader:
         if any(not lock.is_registry_lock for lock in self.responses.global_locks):
             count = parse_waiter_count(await self._evaluate(LOCK_WAITERS, []))
         self.responses.lock_waiters = count or 0
-        self.record_check("the processes that wait for `global` locks", count is not None)
+        self.record_if_check_skipped(
+            "the processes that wait for `global` locks", count is not None
+        )
 
     def is_due(self, task_name: str, every_s: float) -> bool:
         now = self._clock()
@@ -233,17 +239,17 @@ class NodeReader:
         state.applications = running or state.applications
         applications = await status_reader.read()
         state.application_states = applications or state.application_states
-        self.record_check("the applications", applications is not None and bool(running))
+        self.record_if_check_skipped("the applications", applications is not None and bool(running))
 
     async def read_limits_and_locks(self) -> None:
         state = self.responses
         registry_lock, other_locks, *counts = await self._call([*LOCK_CALLS, *USAGE_CALLS])
         usage = parse_usage(counts, self._file_limit)
         state.usage = usage or state.usage
-        self.record_check("the limits of atoms, processes and ports", bool(usage))
+        self.record_if_check_skipped("the limits of atoms, processes and ports", bool(usage))
         locks = self._locks.update_held_locks(registry_lock, other_locks)
         state.global_locks = locks or ()
-        self.record_check("the `global` locks", locks is not None)
+        self.record_if_check_skipped("the `global` locks", locks is not None)
 
     async def read_registries(self, on_registered: Callable[[CallResult], None]) -> None:
         """Read the global names, the process groups and the state of cluster libraries."""
@@ -256,12 +262,12 @@ class NodeReader:
             pairs = (await self._call([remote_calls.LOST]))[0]
             state.lost = frozenset(tuple(node_names(pair)) for pair in as_list(pairs))
         registered_names = as_atoms(registered)
-        self.record_check("the cluster libraries", bool(registered_names))
+        self.record_if_check_skipped("the cluster libraries", bool(registered_names))
         on_registered(registered)
-        state.names_total, state.names = await self._read_total_and_counts(
+        state.names_total, state.names = await self._read_registry_size_and_sample(
             names, remote_calls.NAMES, remote_calls.global_whereis_call
         )
-        state.groups_total, state.groups = await self._read_total_and_counts(
+        state.groups_total, state.groups = await self._read_registry_size_and_sample(
             groups, remote_calls.GROUPS, remote_calls.group_members_call
         )
         state.libraries = await self._libraries.read(registered_names, state.applications)
@@ -280,7 +286,7 @@ class NodeReader:
                 state.tables = as_integer(count)
                 named = [
                     (format_term(t), clamp_integer(n * word_size))
-                    for n, t in _parse_table_sizes(largest_rows)
+                    for n, t in _parse_table_sizes_and_names(largest_rows)
                 ]
                 state.largest = tuple(named[:LISTED_MAX])
             case _:
@@ -294,7 +300,7 @@ class NodeReader:
             state.mnesia_refused, state.mnesia_reads, state.mnesia_copies = frozenset(), {}, {}
             state.mnesia_lock = None
             for subject in (_MNESIA_STATE, _MNESIA_LOCKS, _MNESIA_REPLICAS):
-                self.record_check(subject, True)
+                self.record_if_check_skipped(subject, True)
             return
         nodes, schema, tables, elsewhere, waiting = await self._call(
             [
@@ -311,27 +317,27 @@ class NodeReader:
         state.mnesia_refused = frozenset(table for table, node in reads.items() if node == NOWHERE)
         state.mnesia_reads = {t: NodeId(node) for t, node in reads.items() if node != NOWHERE}
         is_read = all((state.mnesia_nodes, state.mnesia_schema, state.mnesia_tables))
-        self.record_check(_MNESIA_STATE, is_read and isinstance(elsewhere, list))
+        self.record_if_check_skipped(_MNESIA_STATE, is_read and isinstance(elsewhere, list))
         if as_integer(waiting) > WAITING_MAX:  # The previous lock is kept.
             reason = f"more than {WAITING_MAX:,} transactions are waiting"
-            self.record_check(_MNESIA_LOCKS, False, reason)
+            self.record_if_check_skipped(_MNESIA_LOCKS, False, reason)
         else:
             locks = await self._evaluate(LOCKS, []) if as_integer(waiting) else []
             state.mnesia_lock = parse_blocking_lock(locks)
             has_result = isinstance(locks, tuple) and locks[:1] == ("value",)
-            self.record_check(_MNESIA_LOCKS, waiting == 0 or has_result)
+            self.record_if_check_skipped(_MNESIA_LOCKS, waiting == 0 or has_result)
         if state.mnesia_tables > MNESIA_TABLES_MAX:
             state.mnesia_copies = {}
             reason = f"there are more than {MNESIA_TABLES_MAX:,} tables"
-            self.record_check(_MNESIA_REPLICAS, False, reason)
+            self.record_if_check_skipped(_MNESIA_REPLICAS, False, reason)
         elif self.is_due("copies", COPIES_EVERY_S):
             (copies,) = await self._call([remote_calls.MNESIA_COPIES])
             state.mnesia_copies = parse_mnesia_tables(copies)
-            self.record_check(
+            self.record_if_check_skipped(
                 _MNESIA_REPLICAS, bool(proplist_items(copies))
             )  # The schema is a table too.
 
-    async def _read_total_and_counts(
+    async def _read_registry_size_and_sample(
         self,
         table_size: CallResult,
         list_call: RemoteCall,
@@ -358,7 +364,7 @@ class NodeReader:
         return len(response), tuple(counts)
 
 
-def _parse_table_sizes(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
+def _parse_table_sizes_and_names(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
     """Yield the size and name of each named table in `[{Words, Table}, ...]`."""
     for row in rows:
         match row:
@@ -368,8 +374,10 @@ def _parse_table_sizes(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
                 pass
 
 
-def _parse_distribution(long_names: CallResult, protocol_flag: CallResult) -> Distribution:
-    settings = Distribution(long_names == "true" if long_names in ("true", "false") else None)
+def _parse_distribution(long_names: CallResult, protocol_flag: CallResult) -> DistributionSettings:
+    settings = DistributionSettings(
+        long_names == "true" if long_names in ("true", "false") else None
+    )
     match protocol_flag:
         case ("ok", [[protocol, *_], *_]):
             return settings._replace(protocol=charlist_to_str(protocol))

@@ -92,10 +92,11 @@ class ProcessReader:
                 return ()
         self._offset = self._offset + SLICE if self._offset + SLICE <= process_count else 1
         seconds = max(1, end - start) / 1e6
-        queue_lengths = {process: value for value, process in _values_and_pids(queues)}
-        rates = {process: 0 for _, process in _values_and_pids([*queues, *memory])}
+        queue_lengths = {process: value for value, process in _parse_metric_pid_pairs(queues)}
+        rates = {process: 0 for _, process in _parse_metric_pid_pairs([*queues, *memory])}
         rates |= {
-            process: round(max(0, value) / seconds) for value, process in _values_and_pids(work)
+            process: round(max(0, value) / seconds)
+            for value, process in _parse_metric_pid_pairs(work)
         }
         self._top_rates |= rates
         self._top_rates.pop(evaluator, None)
@@ -183,7 +184,9 @@ class ProcessReader:
         match await self._run(MONITORS, [(Atom("Some"), list(calling))]):
             case ("value", (list(monitored),), _):
                 return {
-                    rows[process].process: frozenset(map(_format_target, parse_monitors(monitors)))
+                    rows[process].process: frozenset(
+                        map(_format_process_ref, parse_monitors(monitors))
+                    )
                     for process, monitors in zip(calling, monitored, strict=False)
                     if isinstance(monitors, list)
                 }
@@ -203,24 +206,24 @@ def parse_monitors(entries: list[Term]) -> Iterator[ProcessRef]:
                 pass
 
 
-def _format_target(target: ProcessRef) -> str:
+def _format_process_ref(target: ProcessRef) -> str:
     """Format a process as "NODE PROCESS" or "NODE NAME"."""
     if isinstance(target, Pid):
         return f"{target.node} {format_pid(target)}"
     return f"{target[1]} {display_name(target[0])}"
 
 
-def _has_enough_samples(row: ProcessRow, lengths: Sequence[int]) -> bool:
+def _has_enough_samples(row: ProcessRow, mailbox_lengths: Sequence[int]) -> bool:
     """Return whether a process's mailbox has been sampled enough.
 
     Sampling can stop when the process has handled enough messages or has exited. It can also stop
     if the process is not an OTP server and its queue isn't growing.
     """
-    taken = sum(max(0, previous - current) for previous, current in pairwise(lengths))
+    taken = sum(max(0, previous - current) for previous, current in pairwise(mailbox_lengths))
     return (
         taken >= HANDLED_MIN
-        or min(lengths) < 0
-        or not (is_otp_server(row) or lengths[-1] > lengths[0])
+        or min(mailbox_lengths) < 0
+        or not (is_otp_server(row) or mailbox_lengths[-1] > mailbox_lengths[0])
     )
 
 
@@ -256,7 +259,7 @@ KINDS: Final[tuple[Callable[[ProcessRow], int], ...]] = (
 """The metrics by which processes are ranked."""
 
 
-def _values_and_pids(entries: list[Term]) -> Iterator[tuple[int, Pid]]:
+def _parse_metric_pid_pairs(entries: list[Term]) -> Iterator[tuple[int, Pid]]:
     """Yield (value, pid) for each `{{Item, Value}, Pid}` or `{Value, Pid}`, skipping processes that
     have exited.
     """

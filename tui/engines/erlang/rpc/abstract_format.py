@@ -93,7 +93,7 @@ def build_program(steps: Sequence[tuple[str, Term]], result_names: Sequence[str]
     return (Atom("call"), 1, (Atom("fun"), 1, (Atom("clauses"), [clause])), [])
 
 
-def repeat_expr(term: Constant) -> Term:
+def repeat_per_process_expr(term: Constant) -> Term:
     """Return an expression for a list that repeats the term once per process."""
     return call("lists", "duplicate", variable("Count"), literal(term))
 
@@ -102,25 +102,25 @@ def process_info_expr(item: str) -> Term:
     """Build an Erlang expression that calls `process_info` for one item on each process. The result
     for a process is `{Item, Value}`, or `undefined` if the process has exited.
     """
-    return map_expr("erlang", "process_info", variable("Some"), repeat_expr(Atom(item)))
+    return map_expr("erlang", "process_info", variable("Some"), repeat_per_process_expr(Atom(item)))
 
 
-def info_values_expr(item: str, default: Constant = 0) -> Term:
+def process_info_values_expr(item: str, default: Constant = 0) -> Term:
     """Return an expression for each process's value of `item`, or `default` for a process that has
     exited.
 
     The default is applied with `max`, because any tuple compares greater than the atom `undefined`.
     """
-    defaults = repeat_expr((Atom(item), default))
+    defaults = repeat_per_process_expr((Atom(item), default))
     infos = map_expr("erlang", "max", process_info_expr(item), defaults)
-    return map_expr("erlang", "element", repeat_expr(2), infos)
+    return map_expr("erlang", "element", repeat_per_process_expr(2), infos)
 
 
 def tuple_elements_expr(index: int, list_var: str) -> Term:
     """Return an expression that extracts the element at `index` from each tuple in the list
     variable `list_var`.
     """
-    return map_expr("erlang", "element", repeat_expr(index), variable(list_var))
+    return map_expr("erlang", "element", repeat_per_process_expr(index), variable(list_var))
 
 
 def select_expr(items: Term, match_spec: Constant) -> Term:

@@ -56,11 +56,11 @@ UNREAD: Final = NoAnswer()
 CallResult: TypeAlias = "Term | NoAnswer"
 
 
-class ForbiddenError(Exception):
+class CallNotAllowedError(Exception):
     """Raised for a call that is not on the allow list. It indicates a bug in masterless."""
 
 
-def _allowed_last_atoms(*names: str) -> tuple[Arguments, ...]:
+def _allow_last_argument_in(*names: str) -> tuple[Arguments, ...]:
     """Return an allow-list entry that requires the last argument to be one of the given atoms."""
     return tuple((Atom(name),) for name in names)
 
@@ -141,14 +141,17 @@ LOCKS_MAX: Final = 50
 """Maximum number of application locks that are read from the lock table of `global`."""
 
 
-def _lock_query_arguments(operator: str) -> Arguments:
+def _lock_query_arguments(comparison_op: str) -> Arguments:
     """Return the arguments for a query that selects the resource and the holders of each matching
     `global` lock.
 
-    `operator` is the comparison that filters the locks. It compares each lock's resource with the
+    `comparison_op` is the comparison that filters the locks. It compares each lock's resource with the
     resource that the `global` module uses for its own lock.
     """
-    row, guard = (Atom("$1"), Atom("_"), Atom("$2")), (Atom(operator), Atom("$1"), Atom("global"))
+    row, guard = (
+        (Atom("$1"), Atom("_"), Atom("$2")),
+        (Atom(comparison_op), Atom("$1"), Atom("global")),
+    )
     return Atom("global_locks"), [(row, [guard], [((Atom("$1"), Atom("$2")),)])]
 
 
@@ -157,10 +160,10 @@ APPLICATION_LOCKS: Final = RemoteCall("ets", "select", (*_lock_query_arguments("
 ALARMS_TIMEOUT_MS: Final = 1_000
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
-    ("erlang", "nodes", 1): _allowed_last_atoms("known", "connected"),
-    ("erlang", "statistics", 1): _allowed_last_atoms("run_queue"),
+    ("erlang", "nodes", 1): _allow_last_argument_in("known", "connected"),
+    ("erlang", "statistics", 1): _allow_last_argument_in("run_queue"),
     ("erlang", "memory", 0): ANYTHING,
-    ("erlang", "system_info", 1): _allowed_last_atoms(
+    ("erlang", "system_info", 1): _allow_last_argument_in(
         "otp_release",
         "version",
         "process_count",
@@ -181,7 +184,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("application", "which_applications", 0): ANYTHING,
     # Lists the loaded, started and running applications, and how each was started.
     ("application", "info", 0): ANYTHING,
-    ("application", "get_key", 2): _allowed_last_atoms("mod", "vsn"),
+    ("application", "get_key", 2): _allow_last_argument_in("mod", "vsn"),
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
@@ -194,7 +197,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ),
     ("code", "get_mode", 0): ANYTHING,
     ("erlang", "module_loaded", 1): ANYTHING,
-    ("init", "get_argument", 1): _allowed_last_atoms("connect_all", "mnesia", "proto_dist"),
+    ("init", "get_argument", 1): _allow_last_argument_in("connect_all", "mnesia", "proto_dist"),
     ("net_kernel", "longnames", 0): ANYTHING,
     ("net_kernel", "get_net_ticktime", 0): ANYTHING,
     ("global", "registered_names", 0): ANYTHING,
@@ -203,10 +206,10 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("pg", "get_members", 1): ANYTHING,
     ("pg", "which_groups", 1): ((PUBSUB_SCOPE,),),
     ("pg", "get_members", 2): ANYTHING,
-    ("erlang", "process_info", 2): _allowed_last_atoms("message_queue_len", "links"),
+    ("erlang", "process_info", 2): _allow_last_argument_in("message_queue_len", "links"),
     ("net_kernel", "nodes_info", 0): ANYTHING,
-    ("ets", "lookup", 2): _allowed_last_atoms("ring"),
-    ("mnesia", "system_info", 1): _allowed_last_atoms("db_nodes", "tables"),
+    ("ets", "lookup", 2): _allow_last_argument_in("ring"),
+    ("mnesia", "system_info", 1): _allow_last_argument_in("db_nodes", "tables"),
     # Returns the function that started a process, as OTP recorded it.
     ("proc_lib", "translate_initial_call", 1): ANYTHING,
     # For libcluster's supervisor, this lists topologies and strategies without their configuration.
@@ -222,7 +225,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("Elixir.Horde.Registry", "select", 2): ((HORDE_NAMES,), (LOCAL_HORDE_NAMES,)),
     # In Swarm 3.4, this returns the whole registry, so it is called only if the table is small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
-    ("ets", "info", 2): _allowed_last_atoms("size"),
+    ("ets", "info", 2): _allow_last_argument_in("size"),
     ("ets", "select_count", 2): ((LOCAL_PRESENCES,),),
     ("ets", "select", 2): (
         (LOST_TABLE, LOST_NODES),
@@ -247,7 +250,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),
-    ("rabbit_ff_registry", "is_enabled", 1): _allowed_last_atoms("khepri_db"),
+    ("rabbit_ff_registry", "is_enabled", 1): _allow_last_argument_in("khepri_db"),
     ("rabbit_maintenance", "is_being_drained_local_read", 1): ANYTHING,
     ("rabbit_node_monitor", "read_cluster_status", 0): ANYTHING,
 }
@@ -442,7 +445,7 @@ def encode_call(request: RemoteCall, sender: Pid, reference: ErlangRef) -> bytes
     encoded.
     """
     if not is_call_allowed(request, sender.node):
-        raise ForbiddenError(
+        raise CallNotAllowedError(
             f"{request.module}:{request.function} is not on the allow list of read-only calls"
         )
     call = (

@@ -43,12 +43,12 @@ def _call_expr(module: str, function: str, *arguments: Term) -> Term:
     return _ast_node("call", _ast_node("remote", _atom(module), _atom(function)), [*arguments])
 
 
-def _clause(patterns: list[Term], *body: Term) -> Term:
+def _clause_ast(patterns: list[Term], *body: Term) -> Term:
     return _ast_node("clause", patterns, [], [*body])
 
 
 def _fun_expr(parameters: list[Term], *body: Term) -> Term:
-    return _ast_node("fun", (Atom("clauses"), [_clause(parameters, *body)]))
+    return _ast_node("fun", (Atom("clauses"), [_clause_ast(parameters, *body)]))
 
 
 def _noconnect_send_expr(destination: Term, message: Term) -> Term:
@@ -83,7 +83,7 @@ _RELAY: Final = _noconnect_send_expr(
 )
 _AWAIT_REPORT: Final = _ast_node(
     "receive",
-    [_clause([variable("Reply")], variable("Reply"))],
+    [_clause_ast([variable("Reply")], variable("Reply"))],
     literal(RELAY_TIMEOUT_MS),
     [_tuple()],
 )
@@ -124,7 +124,7 @@ _WATCH: Final = _fun_expr(
     [],
     _ast_node("match", _ME, _call_expr("erlang", "node", _call_expr("erlang", "group_leader"))),
     _call_expr("erlang", "monitor_node", _ME, _atom("true")),
-    _ast_node("receive", [_clause([_tuple(_atom("nodedown"), _ME)], _LEAVE_RINGS)]),
+    _ast_node("receive", [_clause_ast([_tuple(_atom("nodedown"), _ME)], _LEAVE_RINGS)]),
 )
 LEAVE_RINGS_ON_DISCONNECT: Final = _call_expr("erlang", "spawn", _WATCH)
 """A program that starts a process which waits until the inspector disconnects, removes the

@@ -17,12 +17,12 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    info_values_expr,
     length_expr,
     literal,
     map_expr,
     process_info_expr,
-    repeat_expr,
+    process_info_values_expr,
+    repeat_per_process_expr,
     select_expr,
     take_expr,
     tuple_elements_expr,
@@ -77,12 +77,12 @@ BUSIEST: Final = build_program(
         ("Some", call("lists", "sublist", variable("All"), variable("From"), literal(SLICE))),
         ("Count", length_expr("Some")),
         ("Began", _NOW),
-        ("Before", info_values_expr("reductions")),
+        ("Before", process_info_values_expr("reductions")),
         ("Queues", _largest_values_expr(process_info_expr("message_queue_len"))),
         ("Memory", _largest_values_expr(process_info_expr("memory"))),
         ("Slept", call("timer", "sleep", literal(PAUSE_MS))),
         ("Ended", _NOW),
-        ("After", info_values_expr("reductions")),
+        ("After", process_info_values_expr("reductions")),
         ("Work", _largest_values_expr(_DIFFERENCE)),
         ("Me", call("erlang", "self")),
     ),
@@ -100,7 +100,12 @@ def _process_details_program(info_keys: Constant) -> Term:
     return build_program(
         (
             ("Count", length_expr("Some")),
-            ("Infos", map_expr("erlang", "process_info", variable("Some"), repeat_expr(info_keys))),
+            (
+                "Infos",
+                map_expr(
+                    "erlang", "process_info", variable("Some"), repeat_per_process_expr(info_keys)
+                ),
+            ),
             ("Begun", map_expr("proc_lib", "translate_initial_call", variable("Some"))),
         ),
         ("Infos", "Begun"),
@@ -113,7 +118,10 @@ TABLES: Final = build_program(
     (
         ("Some", call("ets", "all")),
         ("Count", length_expr("Some")),
-        ("Words", map_expr("ets", "info", variable("Some"), repeat_expr(Atom("memory")))),
+        (
+            "Words",
+            map_expr("ets", "info", variable("Some"), repeat_per_process_expr(Atom("memory"))),
+        ),
         ("First", _largest_values_expr(variable("Words"))),
     ),
     ("Count", "First"),
@@ -131,9 +139,12 @@ has none.
 LINKED: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Links", info_values_expr("links", [])),
+        ("Links", process_info_values_expr("links", [])),
         ("Counts", map_expr("erlang", "length", variable("Links"))),
-        ("First", map_expr("lists", "sublist", variable("Links"), repeat_expr(CHILDREN_MAX))),
+        (
+            "First",
+            map_expr("lists", "sublist", variable("Links"), repeat_per_process_expr(CHILDREN_MAX)),
+        ),
     ),
     ("Counts", "First"),
 )
@@ -155,7 +166,7 @@ _SAMPLE_CLAUSE: Final = (
     1,
     [variable("_")],
     [],
-    [call("timer", "sleep", literal(1)), info_values_expr("message_queue_len", -1)],
+    [call("timer", "sleep", literal(1)), process_info_values_expr("message_queue_len", -1)],
 )
 _ROUNDS: Final = call("lists", "duplicate", literal(QUEUE_SAMPLES), literal(0))
 _SAMPLE_QUEUES: Final[Term] = (Atom("fun"), 1, (Atom("clauses"), [_SAMPLE_CLAUSE]))
@@ -174,8 +185,13 @@ after a process exits.
 MONITORS: Final = build_program(
     (
         ("Count", length_expr("Some")),
-        ("Monitors", info_values_expr("monitors", [])),
-        ("First", map_expr("lists", "sublist", variable("Monitors"), repeat_expr(CHILDREN_MAX))),
+        ("Monitors", process_info_values_expr("monitors", [])),
+        (
+            "First",
+            map_expr(
+                "lists", "sublist", variable("Monitors"), repeat_per_process_expr(CHILDREN_MAX)
+            ),
+        ),
     ),
     ("First",),
 )

@@ -34,7 +34,12 @@ from tui.engines.etcd.health.membership import (
     check_unknown_addresses,
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
-from tui.engines.findings import CandidateFinding, FindingTracker, IsUnsettled, mark_clients_served
+from tui.engines.findings import (
+    CandidateFinding,
+    FindingDebouncer,
+    IsUnsettled,
+    with_clients_served_flag,
+)
 from tui.view.format import counted, duration, with_verb
 
 NEWS_US: Final = 15_000_000
@@ -55,7 +60,7 @@ class EtcdHealthChecker:
     """
 
     def __init__(self) -> None:
-        self._findings = FindingTracker()
+        self._findings = FindingDebouncer()
         self._last_leader: tuple[int, int, int] = (0, 0, 0)
         """The last leader, its term, and the time at which it was last seen."""
         self._change: Finding | None = None
@@ -75,7 +80,7 @@ class EtcdHealthChecker:
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
         findings, unsettled = self._findings.update(candidates, poll.at)
-        findings = mark_clients_served(
+        findings = with_clients_served_flag(
             findings, [item for item in candidates if item.min_duration_us < NEVER_US], RISKS
         )
         change = self._recent_leader_change(poll.at)

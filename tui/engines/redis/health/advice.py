@@ -21,7 +21,7 @@ from tui.engines.redis.slots import (
 from tui.view.format import counted, joined, with_verb
 
 
-class Step(NamedTuple):
+class RepairStep(NamedTuple):
     """One action for the operator."""
 
     code: str
@@ -29,10 +29,10 @@ class Step(NamedTuple):
     short: str = ""
 
 
-CausesAndSteps = tuple[list[str], list[Step]]
+CausesAndSteps = tuple[list[str], list[RepairStep]]
 
 
-def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
+def attach_recovery_steps(finding: Finding, steps: Sequence[RepairStep]) -> Finding:
     """Return a copy of the finding with the recommended actions added. The code of the first action
     is appended to the finding's `subcode`.
     """
@@ -40,7 +40,7 @@ def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
     return replace(with_advice(finding, steps), subcode=subcode)
 
 
-def with_advice(finding: Finding, steps: Sequence[Step]) -> Finding:
+def with_advice(finding: Finding, steps: Sequence[RepairStep]) -> Finding:
     """Return a copy of the finding with the recommended actions added."""
     if not steps:
         return finding
@@ -52,7 +52,7 @@ def with_advice(finding: Finding, steps: Sequence[Step]) -> Finding:
     )
 
 
-def refusal_finding(
+def rejected_queries_finding(
     subcode: str, cause: str, short_cause: str = "", next_step: str = ""
 ) -> Finding:
     """Build a finding about refused queries. The caller adds the impact and the nodes."""
@@ -79,7 +79,7 @@ def diagnose_address_reuse(
     before a hung replica is resumed.
     """
     causes: list[str] = []
-    steps: list[Step] = []
+    steps: list[RepairStep] = []
     successors = {m.id: best_replica_id(poll, m.id) for m in masters}
     emptied = {
         id_: successor
@@ -101,7 +101,7 @@ def diagnose_address_reuse(
             where = "" if candidates == hung else f" on {joined(poll.names_of(candidates))}"
             commands.append(f"TAKEOVER{where}")
         short = ", ".join([*commands[:-1], "TAKEOVER"]) if candidates else ""
-        steps.append(Step("recover-replica", ", ".join(commands), short))
+        steps.append(RepairStep("recover-replica", ", ".join(commands), short))
     if emptied:
         slots = poll.slots_of(emptied)
         names = joined(poll.names_of(emptied.values()))
@@ -113,8 +113,8 @@ def diagnose_address_reuse(
         causes.append(
             f"{names} replicated an empty node {whose}" if linked else f"a new node is {whose}"
         )
-        steps.append(Step("takeover-empty", f"TAKEOVER on {names}", "TAKEOVER"))
-        steps.append(Step("note", "clients can then write again"))
+        steps.append(RepairStep("takeover-empty", f"TAKEOVER on {names}", "TAKEOVER"))
+        steps.append(RepairStep("note", "clients can then write again"))
     return causes, steps
 
 
@@ -134,7 +134,9 @@ def best_replica_id(poll: PollResult, master_id: str) -> str:
     return max((r.id for r in poll.replicas(master_id)), key=failover_sort_key, default="")
 
 
-def _steps_to_prevent_resync(poll: PollResult, successors: Mapping[str, str]) -> Iterator[Step]:
+def _steps_to_prevent_resync(
+    poll: PollResult, successors: Mapping[str, str]
+) -> Iterator[RepairStep]:
     """Yield advice that prevents replicas from syncing with a new node at their master's old
     address. The advice never stops a master that serves slots.
     """
@@ -151,14 +153,14 @@ def _steps_to_prevent_resync(poll: PollResult, successors: Mapping[str, str]) ->
     )
     if len(new) == 1:
         short = "stop the new node"
-        yield Step("stop-new-node", f"{short} at {new[0] or 'its address'} first", short)
+        yield RepairStep("stop-new-node", f"{short} at {new[0] or 'its address'} first", short)
     elif new:
         where = joined([NodeId(address) for address in new]) if all(new) else "their addresses"
         short = "stop the new nodes"
-        yield Step("stop-new-node", f"{short} at {where} first", short)
+        yield RepairStep("stop-new-node", f"{short} at {where} first", short)
     for id_, address in addresses.items():
         if address in serving and successors[id_] and successors[id_] not in poll.answers:
-            yield Step(
+            yield RepairStep(
                 "block-address", f"block {address} for {poll.name_of(successors[id_])} first"
             )
 
@@ -202,7 +204,7 @@ def describe_expected_recovery(poll: PollResult, masters: list[NodeEntry]) -> st
     return f"No recovery until {with_verb(hung, 'resumes', 'resume')}" if hung else ""
 
 
-def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[Step]:
+def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[RepairStep]:
     """Return the steps that restore the slots of unresponsive masters without deleting keys.
 
     A replica syncs with its master when the master returns, even if it is empty. Hung processes are
@@ -214,28 +216,30 @@ def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[Step]:
     running = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)] + cut_off
     stopped = [m for m in masters if poll.outages.get(m.id) != "hung" and m.id not in running]
     steps = [
-        Step("kill-script", f"{kill} on {joined(busy)}", kill)
+        RepairStep("kill-script", f"{kill} on {joined(busy)}", kill)
         for outage, kill in (("busy-script", "SCRIPT KILL"), ("busy-function", "FUNCTION KILL"))
         if (busy := poll.names_of(m.id for m in masters if poll.outages.get(m.id) == outage))
     ]
     if any(map(poll.is_loading, running)):
-        steps.append(Step("wait", "wait until loading finishes"))
+        steps.append(RepairStep("wait", "wait until loading finishes"))
     if cut_off:
-        steps.append(Step("check-bus", CHECK_BUS, "test the cluster bus port"))
+        steps.append(RepairStep("check-bus", CHECK_BUS, "test the cluster bus port"))
     if hung:
         whose = "its" if len(hung) == 1 else "their"
         resume = f"resume {joined(poll.names_of(hung))}"
         if stopped:
             short = f"{resume} first"
             steps.append(
-                Step("resume-first", f"{short} (kill -CONT), or {whose} keys will be lost", short)
+                RepairStep(
+                    "resume-first", f"{short} (kill -CONT), or {whose} keys will be lost", short
+                )
             )
         else:
-            steps.append(Step("resume", f"{resume} (kill -CONT)", resume))
+            steps.append(RepairStep("resume", f"{resume} (kill -CONT)", resume))
     return steps + _restart_steps(poll, stopped)
 
 
-def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[Step]:
+def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[RepairStep]:
     """Return the steps that restart stopped masters without deleting the keys of their replicas."""
     full: dict[str, int | None] = {}
     risky: list[str] = []
@@ -253,49 +257,51 @@ def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[Step]:
             others += down
         else:
             alone.append(master.id)
-    steps: list[Step] = []
+    steps: list[RepairStep] = []
     orphaned = [m.id for m in stopped if m.id not in risky and m.id not in alone]
     unknown = poll.names_of(id_ for id_ in (*orphaned, *alone, *others) if id_ not in poll.outages)
     if unknown:  # It is unknown whether these nodes have stopped or are paused.
         they = "it is" if len(unknown) == 1 else "they are"
-        steps.append(Step("resume-if-paused", f"resume {joined(unknown)} first if {they} paused"))
+        steps.append(
+            RepairStep("resume-if-paused", f"resume {joined(unknown)} first if {they} paused")
+        )
     if full:
         counts = [count for count in full.values() if count is not None]
         keys = counted(sum(counts), "key") if len(counts) == len(full) else "the keys"
         subject = poll.name_of(risky[0]) if len(risky) == 1 else "masters"
         where = joined(poll.names_of(full)) if len(full) < 6 else "one replica of each master"
         short = f"start {subject} with data or TAKEOVER"
-        steps.append(Step("start-or-takeover", f"{short} on {where}", short))
+        steps.append(RepairStep("start-or-takeover", f"{short} on {where}", short))
         note = (
             f"CLUSTER FAILOVER TAKEOVER there preserves {keys} that an empty master would delete, "
             "but loses any writes that weren't replicated"
         )
-        steps.append(Step("note", note))
+        steps.append(RepairStep("note", note))
     if orphaned:
         short = f"start {joined(poll.names_of(orphaned))} with data"
         where = joined(poll.names_of(others))
-        steps.append(Step("start-with-data", f"{short}, or else {where}", short))
+        steps.append(RepairStep("start-with-data", f"{short}, or else {where}", short))
         note = (
             "replicas delete their keys if their master restarts empty; a restarted replica isn't "
             "elected, so check its keys and run CLUSTER FAILOVER TAKEOVER there, which loses any "
             "writes that it never received"
         )
-        steps.append(Step("note", note))
+        steps.append(RepairStep("note", note))
     if alone:
         start = f"start {joined(poll.names_of(alone))}{' in any case' if full else ''}"
         if unsaved := _masters_without_persistence(poll):
             whose, they = ("its", "it") if len(alone) == 1 else ("their", "they")
             warning = f"{whose} keys are lost unless {they} saved them"
-            steps.append(Step("start-unsaved", f"{start}, {warning}"))
-            steps.append(Step("note", f"{joined(unsaved)} saved no keys"))
+            steps.append(RepairStep("start-unsaved", f"{start}, {warning}"))
+            steps.append(RepairStep("note", f"{joined(unsaved)} saved no keys"))
         else:
-            steps.append(Step("start", start))
+            steps.append(RepairStep("start", start))
     return steps
 
 
 def rejoin_steps(
     poll: PollResult, down_ids: Collection[str], stalled_ids: Collection[str] = ()
-) -> list[Step]:
+) -> list[RepairStep]:
     """Return the steps that bring back failed replicas and former masters, while their slots are
     served by another master. `stalled_ids` lists the running replicas that receive no data.
     """
@@ -316,8 +322,10 @@ def rejoin_steps(
         ("read-log", stalled_ids, "read the log of {}", ""),
     )  # fmt: skip
     outages = {poll.outages.get(id_) for id_ in down_ids}
-    return [Step(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages] + [
-        Step(code, f"{short}{detail}", short)
+    return [
+        RepairStep(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages
+    ] + [
+        RepairStep(code, f"{short}{detail}", short)
         for code, ids, action, detail in actions
         if ids and (short := action.format(joined(poll.names_of(ids))))
     ]

@@ -22,9 +22,14 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.engines.findings import CandidateFinding, FindingTracker, IsUnsettled, mark_clients_served
+from tui.engines.findings import (
+    CandidateFinding,
+    FindingDebouncer,
+    IsUnsettled,
+    with_clients_served_flag,
+)
 from tui.engines.redis.health.combiner import ReplyCombiner
-from tui.engines.redis.health.evidence import collect_evidence, skipped_failover_checks
+from tui.engines.redis.health.evidence import collect_health_evidence, skipped_failover_checks
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.migrations import MigrationTracker, has_resharded
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
@@ -51,7 +56,7 @@ class RedisHealthChecker:
     """
 
     def __init__(self) -> None:
-        self._findings = FindingTracker()
+        self._findings = FindingDebouncer()
         self._combiner = ReplyCombiner()
         self._permissions = PermissionErrorTracker()
         self._writes = WriteErrorTracker()
@@ -100,13 +105,15 @@ class RedisHealthChecker:
             *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
         ]  # fmt: skip
         findings, unsettled = self._findings.update(candidates, now)
-        self.evidence = collect_evidence(poll, (candidate.finding for candidate in candidates))
+        self.evidence = collect_health_evidence(
+            poll, (candidate.finding for candidate in candidates)
+        )
         self.skipped_checks = tuple(skipped_failover_checks(poll))
         if now - first_poll_at < COUNTED_US:
             is_moving = any(finding.code == "slots-moving" for finding in findings)
             might_move = not is_moving and any(map(has_resharded, poll.answers.values()))
             unsettled = unsettled or might_move or self._has_rejected_writes(poll)
-        return mark_clients_served(findings, candidates), unsettled
+        return with_clients_served_flag(findings, candidates), unsettled
 
     def _has_rejected_writes(self, poll: PollResult) -> bool:
         """Return whether a master has rejected or paused writes before, and might still do so.

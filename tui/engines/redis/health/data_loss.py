@@ -17,7 +17,7 @@ from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import InfoFields, int_or_zero, keyspace_lines, parse_call_count
-from tui.engines.redis.slots import FEW_KEYS, PollResult, merge_slot_ranges, slots_phrase
+from tui.engines.redis.slots import FEW_KEYS, PollResult, format_slots_with_verb, merge_slot_ranges
 from tui.view.format import counted, format_bytes, joined
 
 YOUNG_S: Final = 3_600
@@ -194,7 +194,7 @@ def check_recoverable_keys(
     first_step = f"TAKEOVER on {where}"
     steps = (
         f"{first_step}; CLUSTER FAILOVER TAKEOVER there preserves the keys; {joined(masters)} "
-        f"{_shared_event_verb(losses)} without their data"
+        f"{_verb_for_loss_cause(losses)} without their data"
     )
     since = min(item.finding.since for item in losses)
     impact = f"{keys} are about to be lost"
@@ -207,7 +207,7 @@ def check_recoverable_keys(
     yield CandidateFinding(finding, min_duration_us)
 
 
-def _shared_event_verb(losses: list[MissingKeys]) -> str:
+def _verb_for_loss_cause(losses: list[MissingKeys]) -> str:
     verbs = {item.event for item in losses}
     return verbs.pop() if len(verbs) == 1 else "began"
 
@@ -224,7 +224,7 @@ def check_lost_keys(
     gone = sum(item.keys for item in losses)
     masters = poll.names_of(item.id for item in losses)
     impact = f"{counted(gone, 'key')} are lost"
-    short = f"{joined(masters)} {_shared_event_verb(losses)} with {remaining_keys:,} keys"
+    short = f"{joined(masters)} {_verb_for_loss_cause(losses)} with {remaining_keys:,} keys"
     cause = f"{short}, down from {gone + remaining_keys:,}"
     since = min(item.finding.since for item in losses)
     min_duration_us = min(item.min_duration_us for item in losses)
@@ -235,7 +235,7 @@ def check_lost_keys(
     yield CandidateFinding(finding, min_duration_us)
 
 
-def masters_without_keys(
+def find_empty_master_losses(
     poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
 ) -> RecoverableAndLost:
     """Find masters that started without data and have far fewer keys than their peers.
@@ -255,12 +255,12 @@ def masters_without_keys(
     empty = {
         id_ for id_, (count, _) in counts.items()
         if id_ not in flushed and not _never_restarted(poll.answers[id_].info)
-        and _started_recently(keys[id_], poll.at)
+        and _node_started_recently(keys[id_], poll.at)
         and (not count or id_ in later or "rdb_last_load_keys_loaded" in poll.answers[id_].info)
         and _started_empty(poll.answers[id_].info, count)
     }  # fmt: skip
     full = counts.keys() - empty - flushed
-    uneven = _is_emptiness_improbable(poll, counts, empty)
+    uneven = _do_empty_masters_imply_loss(poll, counts, empty)
     savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
@@ -278,7 +278,7 @@ def masters_without_keys(
             if id_ in later and (sent := _bytes_replicated_before_restart(poll, id_)):
                 copied[id_] = sent
         elif replica_keys > 2 * count:
-            savable.append(_missing_keys_on_replica(poll, id_, keys[id_], replica, replica_keys))
+            savable.append(_keys_only_on_replica(poll, id_, keys[id_], replica, replica_keys))
         elif 2 * count < least:
             compared[id_] = least
     about = f"{float(f'{max(compared.values(), default=0):.1g}'):,.0f}"
@@ -293,13 +293,13 @@ def masters_without_keys(
     ]
 
 
-def _missing_keys_on_replica(
+def _keys_only_on_replica(
     poll: PollResult, node_id: str, master_keys: KeyCount, replica_id: str, replica_key_count: int
 ) -> MissingKeys:
     """Describe a master that restarted without the keys that its replica still has."""
     name, slots = poll.name_of(node_id), poll.slots.owned_by(node_id)
     count_text = counted(master_keys.count, "key") if master_keys.count else "no keys"
-    impact = f"{slots_phrase(slots, 'holds', 'hold')} {count_text}"
+    impact = f"{format_slots_with_verb(slots, 'holds', 'hold')} {count_text}"
     if len(merge_slot_ranges(slots)) > 1:
         impact = f"The slots of {name} hold {count_text}"
     finding = takeover_finding(
@@ -316,7 +316,11 @@ def _missing_keys_on_replica(
 
 
 def _empty_restart_finding(
-    poll: PollResult, ids: Iterable[str], keys: Mapping[str, KeyCount], subcode: str, evidence: str
+    poll: PollResult,
+    ids: Iterable[str],
+    keys: Mapping[str, KeyCount],
+    subcode: str,
+    evidence_text: str,
 ) -> CandidateFinding:
     """Build a data loss finding for masters that restarted without their keys. No other node has a
     copy of those keys.
@@ -325,11 +329,11 @@ def _empty_restart_finding(
     count = sum(keys[id_].count for id_ in ids)
     slots = poll.slots_of(ids)
     count_text = counted(count, "key") if count else "no keys"
-    impact = f"{slots_phrase(slots, 'holds', 'hold')} {count_text}"
+    impact = f"{format_slots_with_verb(slots, 'holds', 'hold')} {count_text}"
     names = tuple(poll.names_of(ids))
     since = min(keys[id_].started_at for id_ in ids)
     short = f"{joined(names)} restarted without data"
-    cause = f"{short}, {evidence}"
+    cause = f"{short}, {evidence_text}"
     # This advice is more useful than the comparison with other masters.
     if step := rdb_backup_advice(poll, ids):
         cause, subcode = short, "snapshot-not-loaded"
@@ -340,7 +344,7 @@ def _empty_restart_finding(
     return CandidateFinding(finding)
 
 
-def _is_emptiness_improbable(
+def _do_empty_masters_imply_loss(
     poll: PollResult, key_and_slot_counts: Mapping[str, tuple[int, int]], empty_ids: Iterable[str]
 ) -> bool:
     """Return whether the empty masters must have lost their keys, because chance can't explain that
@@ -390,7 +394,7 @@ def check_all_masters_empty(
         has_counters = "cmdstat_cluster|nodes" in info  # This field exists since Redis 7.
         if not has_counters or master_keys is None or not _started_empty(info, master_keys.count):
             return
-        if not _started_recently(master_keys, poll.at) or any(map(CONFIGURED.fullmatch, info)):
+        if not _node_started_recently(master_keys, poll.at) or any(map(CONFIGURED.fullmatch, info)):
             return
     ids = [master.id for master in poll.masters]
     since = min((keys[id_].started_at for id_ in ids), default=first_poll_at)
@@ -423,7 +427,7 @@ def _bytes_replicated_before_restart(poll: PollResult, master_id: str) -> int:
     return largest if largest >= max(COPIED_BYTES, since) else 0
 
 
-def masters_with_stale_data(
+def find_stale_restart_losses(
     poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
 ) -> Iterator[MissingKeys]:
     """Find masters that restarted from an old file, while their replicas still have newer data in
@@ -444,7 +448,7 @@ def masters_with_stale_data(
         own = keys[id_]
         if (
             is_stale
-            and _started_recently(own, poll.at)
+            and _node_started_recently(own, poll.at)
             and not _started_empty(answer.info, own.count)
         ):
             replica = max(waiting, key=lambda item: (waiting[item], item))
@@ -502,7 +506,7 @@ process.
 """
 
 
-def _started_recently(keys: KeyCount, now: int) -> bool:
+def _node_started_recently(keys: KeyCount, now: int) -> bool:
     return now - keys.started_at < YOUNG_S * 1_000_000
 
 

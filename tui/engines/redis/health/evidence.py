@@ -24,7 +24,7 @@ _FULL_COVERAGE = (
 )
 
 
-def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
+def collect_health_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
     """Return the members and the requirements. `findings` includes the running migrations."""
     replicas = group_pairs((line.master, line) for line in poll.lines.values())
     masters = sorted(poll.masters, key=lambda master: master.slots)

@@ -19,9 +19,9 @@ from tui.engines.redis.health.data_loss import (
     check_lost_keys,
     check_recoverable_keys,
     check_unreplicated_writes,
+    find_empty_master_losses,
+    find_stale_restart_losses,
     fullest_replica,
-    masters_with_stale_data,
-    masters_without_keys,
     parse_key_count,
     rdb_backup_advice,
     takeover_finding,
@@ -105,8 +105,8 @@ class KeyLossTracker:
             # Wait until both nodes have been counted again.
             min_duration_us = LASTS_US // 2 if loss.former_master else 0
             lacking.append(MissingKeys(id_, gone, replica, finding, event, min_duration_us))
-        lacking += masters_with_stale_data(poll, self._keys, self._losses.keys())
-        without, emptied = masters_without_keys(poll, self._keys, self._losses.keys())
+        lacking += find_stale_restart_losses(poll, self._keys, self._losses.keys())
+        without, emptied = find_empty_master_losses(poll, self._keys, self._losses.keys())
         lacking += without
         yield from check_recoverable_keys(poll, [item for item in lacking if item.replica])
         yield from check_lost_keys(poll, [item for item in lacking if not item.replica], left)

@@ -20,9 +20,9 @@ from tui.engines.redis.slots import (
     LASTS_US,
     NodeReplies,
     PollResult,
+    format_slots_with_verb,
     owner_id_per_slot,
     ranges_of,
-    slots_phrase,
 )
 from tui.view.format import joined
 
@@ -99,7 +99,7 @@ class MigrationTracker:
             # The two ends of a running resharding rarely reply while the same slot is open.
             half = not changed_at and any(open_at != responding for open_at in slots.values())
             names = poll.name_of(source), poll.name_of(target)
-            subject = slots_phrase(ranges_of(sorted(slots)), "is", "are")
+            subject = format_slots_with_verb(ranges_of(sorted(slots)), "is", "are")
             moved_at = max(changed_at, self._migrate_calls.get(source, (0, first_poll_at))[1])
             reported = any(name.startswith("cmdstat_") for name in poll.info_of(source))
             stuck = Finding(

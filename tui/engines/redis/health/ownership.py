@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
-    Step,
+    RepairStep,
     attach_recovery_steps,
     best_replica_id,
     key_count_of,
-    refusal_finding,
+    rejected_queries_finding,
 )
 from tui.engines.redis.replies import SlotRange
 from tui.engines.redis.slots import (
@@ -24,10 +24,10 @@ from tui.engines.redis.slots import (
     LASTS_US,
     NodeReplies,
     PollResult,
+    format_slots_with_verb,
     is_one_slot,
     owner_id_per_slot,
     ranges_of,
-    slots_phrase,
     slots_text,
 )
 from tui.view.format import joined, with_verb
@@ -67,7 +67,7 @@ def _check_reset_master(poll: PollResult, node: NodeReplies) -> Iterator[Candida
     has_keys = key_count_of(poll, node.id) or key_count_of(poll, best_replica_id(poll, node.id))
     others = max((key_count_of(poll, m.id) or 0 for m in poll.masters), default=0)
     if len(node.known) == 1 and not has_keys and others >= FEW_KEYS:
-        impact = f"{slots_phrase(poll.slots.owned_by(node.id), 'holds', 'hold')} no keys"
+        impact = f"{format_slots_with_verb(poll.slots.owned_by(node.id), 'holds', 'hold')} no keys"
         cause = f"{poll.name_of(node.id)} was flushed and reset"
         nodes = (poll.name_of(node.id),)
         finding = Finding(
@@ -95,7 +95,7 @@ def _unknown_masters_finding(
     elif not any(poll.is_dead(id_) for id_ in unknown_ids):
         subcode, step = "forgotten-master", f"wait a minute, or run {meet} there"
         outlook = f"{joined(names)} will rediscover {joined(others)} in a minute"
-    finding = replace(refusal_finding(subcode, cause), impact=impact, nodes=tuple(names))
+    finding = replace(rejected_queries_finding(subcode, cause), impact=impact, nodes=tuple(names))
     return replace(finding, outlook=outlook, next_step=step, short_step=meet if step else "")
 
 
@@ -124,14 +124,14 @@ def _forgotten_slots_finding(
     redirect clients to it for those slots.
     """
     name = poll.name_of(node.id)
-    impact = f"{slots_phrase(slots, 'cannot')} be read or written"
+    impact = f"{format_slots_with_verb(slots, 'cannot')} be read or written"
     owns = f"{name} does not know that it owns {'it' if is_one_slot(slots) else 'them'}"
     if node.is_cluster_down and node.own_entry.slots:
         impact = f"{name} rejects all queries (CLUSTERDOWN)"
         owns = f"it does not know that it owns {slots_text(slots)}"
     add_slots = f"{_add_slots_command(slots)} there"
     if len(node.known) > 1:
-        finding = refusal_finding("own-slots-missing", owns, next_step=add_slots)
+        finding = rejected_queries_finding("own-slots-missing", owns, next_step=add_slots)
         return replace(finding, impact=impact, nodes=(name,))
     cause = short = f"{name} was reset"
     subcode = "reset"
@@ -142,13 +142,13 @@ def _forgotten_slots_finding(
         subcode = "reset-empty"
     if successor in poll.answers:
         kept = f", which still has {key_count:,}" if key_count else ""
-        step = Step("takeover", f"TAKEOVER on {poll.name_of(successor)}{kept}")
+        step = RepairStep("takeover", f"TAKEOVER on {poll.name_of(successor)}{kept}")
         outlook = f"No recovery until you promote {poll.name_of(successor)} (TAKEOVER)"
     else:
         meet = _meet_command(poll, (m.id for m in poll.masters if m.id != node.id))
-        step = Step("meet", f"{meet} there, then {add_slots}")
+        step = RepairStep("meet", f"{meet} there, then {add_slots}")
         outlook = f"No recovery until you reassign the slots to {name}"
-    finding = attach_recovery_steps(refusal_finding(subcode, cause, short), [step])
+    finding = attach_recovery_steps(rejected_queries_finding(subcode, cause, short), [step])
     return replace(finding, impact=impact, nodes=(name,), outlook=outlook)
 
 
@@ -173,7 +173,7 @@ def check_disputed_slots(poll: PollResult) -> Iterator[CandidateFinding]:
     """
     for (owner, other), slots in poll.slots.redirect_loops.items():
         names = poll.name_of(owner), poll.name_of(other)
-        impact = f"{slots_phrase(ranges_of(slots), 'cannot')} be read or written"
+        impact = f"{format_slots_with_verb(ranges_of(slots), 'cannot')} be read or written"
         short = f"{names[0]} redirects clients to {names[1]}"
         cause = f"{short}, which redirects them back"
         finding = Finding(
@@ -183,7 +183,7 @@ def check_disputed_slots(poll: PollResult) -> Iterator[CandidateFinding]:
     for owners, slots in poll.slots.contested.items():
         names = tuple(map(poll.name_of, owners))
         count_text = "two" if len(owners) == 2 else str(len(owners))
-        impact = f"{slots_phrase(ranges_of(slots), 'has', 'have')} {count_text} masters"
+        impact = f"{format_slots_with_verb(ranges_of(slots), 'has', 'have')} {count_text} masters"
         cause = f"{joined(names)} {'both' if len(owners) == 2 else 'all'} accept writes"
         finding = Finding("owners-disagree", impact, cause, names, subcode="several-masters")
         yield CandidateFinding(finding, LASTS_US, slots[0])

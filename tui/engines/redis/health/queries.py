@@ -15,12 +15,12 @@ from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
     CHECK_BUS,
     SCRIPT_ENDS,
-    Step,
+    RepairStep,
     attach_recovery_steps,
     describe_expected_recovery,
     diagnose_address_reuse,
     recovery_steps,
-    refusal_finding,
+    rejected_queries_finding,
 )
 from tui.engines.redis.health.ownership import check_incomplete_slot_tables, slots_unknown_to
 from tui.engines.redis.replies import NodeEntry, SlotRange
@@ -34,8 +34,8 @@ from tui.engines.redis.slots import (
     NodeReplies,
     Outage,
     PollResult,
+    format_slots_with_verb,
     is_one_slot,
-    slots_phrase,
     slots_text,
 )
 from tui.view.format import joined, with_verb
@@ -87,12 +87,12 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(replace(finding, short="All queries fail (CLUSTERDOWN)"))
         return
     if unowned:
-        impact = f"{slots_phrase(unowned, 'cannot')} be read or written"
+        impact = f"{format_slots_with_verb(unowned, 'cannot')} be read or written"
         yield CandidateFinding(
             Finding("queries-refused", impact, "no master owns them", subcode="unowned-slots")
         )
     if dead:
-        impact = f"{slots_phrase(ranges, 'cannot')} be read or written"
+        impact = f"{format_slots_with_verb(ranges, 'cannot')} be read or written"
         yield CandidateFinding(
             replace(_masters_down_finding(poll, dead, []), impact=impact, nodes=names, since=since)
         )
@@ -112,12 +112,14 @@ def _diagnose_rejecting_master(poll: PollResult, node: NodeReplies) -> Finding:
     masters = [line for line in node.known if line.slots]
     if 2 * sum(m.state is MemberState.ALIVE for m in masters) > len(masters):
         if dead := poll.names_of(m.id for m in masters if m.state is MemberState.DEAD):
-            return refusal_finding("marks-master-dead", f"it has marked {joined(dead)} as dead")
-        return refusal_finding("rejoin-delay", "it waits a few seconds after rejoining")
+            return rejected_queries_finding(
+                "marks-master-dead", f"it has marked {joined(dead)} as dead"
+            )
+        return rejected_queries_finding("rejoin-delay", "it waits a few seconds after rejoining")
     successor = {poll.slots.owner[first] for first, _ in node.own_entry.slots} - {node.id, ""}
     takeover = f", and {joined(poll.names_of(successor))} took over its slots" if successor else ""
     cause = "it cannot reach a majority of masters"
-    return refusal_finding("minority-master", f"{cause}{takeover}", cause, CHECK_BUS)
+    return rejected_queries_finding("minority-master", f"{cause}{takeover}", cause, CHECK_BUS)
 
 
 def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -129,7 +131,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             group.setdefault(outage, []).append(id_)
     for id_ in group.pop("max-clients", ()):
         name = poll.name_of(id_)
-        finding = refusal_finding(
+        finding = rejected_queries_finding(
             "max-clients",
             "existing connections work, but new ones are rejected",
             "existing connections work",
@@ -147,7 +149,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         short = f"{joined(names)} {OUTAGE_TEXT[outage][len(ids) > 1]}"
         cause = f"{short}, but no peer has detected it yet" if unnoticed else short
         ranges = poll.slots_of(ids)
-        impact = f"{slots_phrase(ranges, 'is', 'are')} not served"
+        impact = f"{format_slots_with_verb(ranges, 'is', 'are')} not served"
         certain = outage in ("refused", "wrong-address", *BUSY_OUTAGES)
         min_duration_us = 0 if certain else LASTS_US // 2
         silent = [poll.lines[id_] for id_ in ids if outage in SILENT_OUTAGES and id_ in poll.lines]
@@ -198,26 +200,28 @@ def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Fin
     """Diagnose a cluster that is down although no master has failed."""
     if len(poll.lines) == 1 and not poll.foreign:
         step = "join its cluster with CLUSTER MEET, or create a cluster if it has none"
-        return refusal_finding("single-node", "this node knows no other node", next_step=step)
+        return rejected_queries_finding(
+            "single-node", "this node knows no other node", next_step=step
+        )
     if not poll.masters:
         step = "assign the slots with redis-cli --cluster create"
-        return refusal_finding("not-created", "no slot has a master yet", next_step=step)
+        return rejected_queries_finding("not-created", "no slot has a master yet", next_step=step)
     if unassigned:
         has, them = ("has", "it") if is_one_slot(unassigned) else ("have", "them")
         step = f"CLUSTER MEET the node that owned {them}; use ADDSLOTS only if its data is lost"
-        return refusal_finding(
+        return rejected_queries_finding(
             "unowned-slots", f"{slots_text(unassigned)} {has} no owner", next_step=step
         )
     reached = sum(m.state is MemberState.ALIVE for m in poll.masters)
     if 2 * reached > len(poll.masters):
-        return refusal_finding(
+        return rejected_queries_finding(
             "rejoin-delay", "the masters wait a few seconds before they serve again"
         )
     if reached < 2:
         cause = "no master can reach another master"
-        return refusal_finding("masters-isolated", cause, next_step=CHECK_BUS)
+        return rejected_queries_finding("masters-isolated", cause, next_step=CHECK_BUS)
     cause = f"only {reached} of {len(poll.masters)} masters can reach each other"
-    return refusal_finding("no-majority", cause, next_step=CHECK_BUS)
+    return rejected_queries_finding("no-majority", cause, next_step=CHECK_BUS)
 
 
 def voting_master_ids(poll: PollResult) -> list[str]:
@@ -245,7 +249,7 @@ def _masters_down_finding(
 
 def _diagnose_down_masters(
     poll: PollResult, unavailable: list[NodeEntry], ranges: list[SlotRange]
-) -> tuple[Finding, list[Step]]:
+) -> tuple[Finding, list[RepairStep]]:
     """Explain why masters are down. Return a finding that gives the cause and the nodes to start,
     and a list of recommended actions.
     """
@@ -260,7 +264,7 @@ def _diagnose_down_masters(
             causes.append(rest.cause)
             steps += more_steps
             start += rest.must_start
-        finding = refusal_finding("address-taken", ", ".join(causes), causes[0])
+        finding = rejected_queries_finding("address-taken", ", ".join(causes), causes[0])
         return replace(finding, must_start=start), steps
     clauses = describe_down_nodes(poll, [m.id for m in unavailable])
     over = f" {slots_text(ranges)}" if ranges else ""
@@ -278,7 +282,7 @@ def _diagnose_down_masters(
         subcode, prospect = "failover-expected", f"{joined(able)} can take over{over}"
     down = (*(m.id for m in unavailable), *_down_replica_ids(poll, orphans))
     causes = (*describe_down_nodes(poll, down), prospect)
-    finding = refusal_finding(subcode, ", ".join(causes), clauses[0])
+    finding = rejected_queries_finding(subcode, ", ".join(causes), clauses[0])
     start = tuple(poll.names_of(m.id for m in orphans if not poll.is_up_but_marked_dead(m.id)))
     return replace(finding, must_start=start), recovery_steps(poll, orphans)
 

@@ -16,7 +16,7 @@ from tui.engines.redis.slots import (
     OUTAGE_TEXT,
     NodeReplies,
     PollResult,
-    slots_phrase,
+    format_slots_with_verb,
 )
 from tui.view.format import joined, singular_or_plural, with_verb
 
@@ -141,14 +141,18 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     if not dead_masters or not promoted:
         return
     outcome = f"{singular_or_plural(dead_masters, 'its replica', 'their replicas')} took over"
-    yield _last_copy_finding(poll, promoted, dead_masters, outcome, "all-promoted")
+    yield _no_replica_left_finding(poll, promoted, dead_masters, outcome, "all-promoted")
 
 
-def _last_copy_finding(
-    poll: PollResult, master_ids: list[str], dead_ids: Collection[str], outcome: str, subcode: str
+def _no_replica_left_finding(
+    poll: PollResult,
+    master_ids: list[str],
+    dead_ids: Collection[str],
+    outcome_text: str,
+    subcode: str,
 ) -> CandidateFinding:
-    impact = f"{slots_phrase(poll.slots_of(master_ids), 'has', 'have')} one copy left"
-    causes = (*describe_down_nodes(poll, dead_ids), outcome)
+    impact = f"{format_slots_with_verb(poll.slots_of(master_ids), 'has', 'have')} one copy left"
+    causes = (*describe_down_nodes(poll, dead_ids), outcome_text)
     nodes = (*poll.names_of(master_ids), *poll.names_of(dead_ids))
     finding = Finding(
         "copies-missing", impact, ", ".join(causes), nodes, short_cause=causes[0], subcode=subcode
@@ -172,7 +176,7 @@ def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
     return masters if len(masters) > 1 else set()
 
 
-def _check_unreplicated_successors(
+def _check_new_masters_lack_replicas(
     poll: PollResult, successors: list[str], dead_masters: set[str]
 ) -> Iterator[CandidateFinding]:
     """Report the promoted masters that have no replica, combined into one finding. `dead_masters`
@@ -185,7 +189,7 @@ def _check_unreplicated_successors(
     subcode = "several-without-replica"
     if len(successors) == len(dead_masters) and all(_was_promoted(poll, m, []) for m in successors):
         outcome, subcode = f"{joined(names)} took over", "several-promoted"
-    yield _last_copy_finding(poll, successors, dead_masters, outcome, subcode)
+    yield _no_replica_left_finding(poll, successors, dead_masters, outcome, subcode)
 
 
 def check_replicas(
@@ -221,7 +225,7 @@ def check_replicas(
         if not (guessed.isdisjoint(dead_masters) or stalled or dead or failing):
             alone.append(master.id)
             continue
-        subject = slots_phrase(poll.slots.owned_by(master.id), "has", "have")
+        subject = format_slots_with_verb(poll.slots.owned_by(master.id), "has", "have")
         name = poll.name_of(master.id)
         impact = f"{subject} one copy left" if left == 1 else f"{subject} {left} of {had} copies"
         causes: list[str] = []
@@ -254,4 +258,4 @@ def check_replicas(
             short_cause=short or causes[0], subcode=subcodes[0],
         )  # fmt: skip
         yield CandidateFinding(with_advice(finding, steps), LASTS_US if uncertain else 0)
-    yield from _check_unreplicated_successors(poll, alone, guessed)
+    yield from _check_new_masters_lack_replicas(poll, alone, guessed)

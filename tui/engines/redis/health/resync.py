@@ -15,7 +15,7 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import InfoFields, int_or_zero
-from tui.engines.redis.slots import PollResult, slots_phrase
+from tui.engines.redis.slots import PollResult, format_slots_with_verb
 from tui.view.format import with_verb
 
 ATTEMPTS_MIN: Final = 3
@@ -97,7 +97,7 @@ class ResyncLoopTracker:
                 if r.id not in ids and r.id not in poll.outages and not poll.is_dead(r.id)
             ]  # fmt: skip
             copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
-            subject = slots_phrase(poll.slots.owned_by(master), "has", "have")
+            subject = format_slots_with_verb(poll.slots.owned_by(master), "has", "have")
             short = f"{with_verb(replicas, 'keeps', 'keep')} restarting a full sync"
             finding = Finding(
                 "copies-missing", f"{subject} {copies if working else 'one copy left'}",

@@ -170,7 +170,7 @@ def test_only_the_inspectors_own_name_can_be_removed():
     assert calls.encode_call(
         calls.remove_from_ring_call(Atom("libring_x"), MYSELF.node), MYSELF, reference
     )
-    with pytest.raises(calls.ForbiddenError):
+    with pytest.raises(calls.CallNotAllowedError):
         calls.encode_call(
             calls.remove_from_ring_call(Atom("libring_x"), LEFTOVER), MYSELF, reference
         )

@@ -7,7 +7,7 @@ from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeMember, HordeState
 from tui.engines.erlang.elixir.names import GLOBAL, RegistryNames
-from tui.engines.erlang.elixir.presence import PresenceCopy, Presences
+from tui.engines.erlang.elixir.presence import PresenceReplica, Presences
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import TEMPLATE, parse_ring
 from tui.engines.erlang.elixir.state import ApplicationState
@@ -115,7 +115,7 @@ def test_partition_reports_duplicates_but_not_each_disagreement():
 @pytest.mark.parametrize("replicates", [True, False])
 def test_presences_of_a_busy_node_are_reported_only_if_their_copy_stays_the_same(replicates):
     def presences(total, second):
-        return {"presences": Presences({("Presence", A): PresenceCopy(total, (total,))}, second)}
+        return {"presences": Presences({("Presence", A): PresenceReplica(total, (total,))}, second)}
 
     checker = ApplicationHealthChecker()
     for second in range(6):

@@ -13,17 +13,17 @@ from tests.tui.engines.erlang.connecting import opened
 from tests.tui.engines.erlang.fake import REFUSED, Fake, plain
 from tests.tui.engines.erlang.polling import NAME, OTHER, until, watched
 from tests.tui.engines.erlang.scenarios import ALL, ONLY_D, A, B, C, changed, diagnose, nodes
-from tui.engines.erlang.commands import Shell
+from tui.engines.erlang.commands import ShellSyntax
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid
 from tui.engines.erlang.health.checker import ErlangHealthChecker
-from tui.engines.erlang.health.links import connect_advice, partition_healing_advice
+from tui.engines.erlang.health.links import connect_advice, healing_conditions_and_actions
 from tui.engines.erlang.readers.global_locks import LockTracker
 from tui.engines.erlang.readers.limits import parse_usage
 from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes
-from tui.engines.erlang.runtime_state import Distribution, GlobalLock
+from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 
 needs_erlang = pytest.mark.skipif(not ERLANG, reason="Debian's erlang-base is not installed")
-LONG, SHORT = Distribution(long_names=True), Distribution(long_names=False)
+LONG, SHORT = DistributionSettings(long_names=True), DistributionSettings(long_names=False)
 REGISTRY_LOCK = GlobalLock("global", "<0.9.0>", B, is_registry_lock=True, held_s=3.0)
 JOB_LOCK = GlobalLock("job", "<0.9.0>", B, held_s=3.0)
 
@@ -89,12 +89,12 @@ def unconnected(settings):
     [
         ({"a@h.example": LONG, "b@h": SHORT}, "name-kinds-differ"),
         ({"a@h": LONG, "b@h": LONG}, "host-not-qualified"),
-        ({"a@h": SHORT, "b@h": Distribution(False, "inet6_tcp")}, "protocols-differ"),
+        ({"a@h": SHORT, "b@h": DistributionSettings(False, "inet6_tcp")}, "protocols-differ"),
     ],
 )
 def test_nodes_that_can_never_connect_get_a_cause_instead_of_a_call(settings, subcode):
     assert subcodes(unconnected(settings)) == [(subcode, ("b@h",))]
-    assert partition_healing_advice(unconnected(settings)) == ()
+    assert healing_conditions_and_actions(unconnected(settings)) == ()
 
 
 def test_suggested_connection_starts_at_the_node_that_can_open_it():
@@ -185,14 +185,14 @@ def suggested_calls(shell):
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("shell", Shell)
+@pytest.mark.parametrize("shell", ShellSyntax)
 def test_suggested_calls_run_in_their_shell(shell, tmp_path):
-    program = "erl" if shell is Shell.ERLANG else "elixir"
+    program = "erl" if shell is ShellSyntax.ERLANG else "elixir"
     if not shutil.which(program):
         pytest.skip(f"{program} is not installed")
     calls = suggested_calls(shell)
     prints = [shell.format_call("io", "format", '"=> ~0p~n"', f"[{call}]") for call in calls]
-    if shell is Shell.ERLANG:
+    if shell is ShellSyntax.ERLANG:
         arguments = ("-noshell", "-eval", f"{', '.join(prints)}, halt().")
     else:
         arguments = ("-e", "; ".join(prints))

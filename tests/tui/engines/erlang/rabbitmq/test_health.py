@@ -15,7 +15,7 @@ from tests.tui.engines.erlang.rabbitmq.recorded import (
 from tests.tui.engines.erlang.scenarios import SLOW_SERVER
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.replies import UnreachableNodes
-from tui.engines.erlang.runtime_state import Distribution
+from tui.engines.erlang.runtime_state import DistributionSettings
 from tui.status.text.finding_text import describe_finding
 
 NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
@@ -253,7 +253,7 @@ async def test_start_is_demanded_only_for_a_broker_that_is_known_to_have_exited(
 
 async def test_commands_for_long_names_have_the_option():
     answers = await replay("maintenance")
-    answers[MQ3] = answers[MQ3]._replace(distribution=Distribution(long_names=True))
+    answers[MQ3] = answers[MQ3]._replace(distribution=DistributionSettings(long_names=True))
     assert f"--longnames -n {MQ3}" in findings_for(answers)[0].next_step
 
 

@@ -17,25 +17,25 @@ from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import MYSELF, until, watched
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Map, Pid, Term
-from tui.engines.erlang.elixir.horde import find_hordes
+from tui.engines.erlang.elixir.horde import find_horde_instances
 from tui.engines.erlang.elixir.remote import RpcClient
 from tui.engines.erlang.node_details import NodeResponses, detail_rows
 from tui.engines.erlang.readers.libraries import (
     UNKNOWN,
-    ClusterNames,
-    Horde,
+    HordeSummary,
+    LibclusterTopology,
     LibraryReader,
     LibraryState,
-    Topology,
-    Tracker,
+    PresenceTracker,
+    RegisteredNames,
     detected_library_names,
     library_detail_rows,
 )
 from tui.engines.erlang.replies import format_term
 from tui.engines.erlang.rpc.calls import (
     NO_ANSWER,
+    CallNotAllowedError,
     CallResult,
-    ForbiddenError,
     RemoteCall,
     encode_call,
     is_call_allowed,
@@ -130,18 +130,18 @@ class Node:
         return [each for each in self.asked if (each.module, each.function) == (module, function)]
 
 
-NAMES = Horde("Elixir.My.Names", (A, C), ClusterNames(3, 2, ("room-a3", "room-b1")))
-SUPERVISOR = Horde("Elixir.My.Rooms", (A, C), children=4)
+NAMES = HordeSummary("Elixir.My.Names", (A, C), RegisteredNames(3, 2, ("room-a3", "room-b1")))
+SUPERVISOR = HordeSummary("Elixir.My.Rooms", (A, C), children=4)
 STATE = LibraryState(
     (NAMES, SUPERVISOR),
-    ClusterNames(2, 1, ("worker:c:2",)),
-    (Tracker("Elixir.My.Tracker", 8, 2, 2),),
-    (Topology("pubs", "Epmd"),),
+    RegisteredNames(2, 1, ("worker:c:2",)),
+    (PresenceTracker("Elixir.My.Tracker", 8, 2, 2),),
+    (LibclusterTopology("pubs", "Epmd"),),
 )
 NOT_UNDERSTOOD = LibraryState(
-    (Horde(NAMES.name, None, ClusterNames()), Horde(SUPERVISOR.name)),
-    ClusterNames(),
-    (Tracker("Elixir.My.Tracker", UNKNOWN, 2, 2),),
+    (HordeSummary(NAMES.name, None, RegisteredNames()), HordeSummary(SUPERVISOR.name)),
+    RegisteredNames(),
+    (PresenceTracker("Elixir.My.Tracker", UNKNOWN, 2, 2),),
 )
 
 
@@ -151,7 +151,7 @@ async def test_every_running_library_is_read() -> None:
 
 async def test_server_that_only_resembles_horde_is_not_called() -> None:
     node = Node()
-    hordes = await find_hordes(node.remote, NodeId(A), {*REGISTERED})
+    hordes = await find_horde_instances(node.remote, NodeId(A), {*REGISTERED})
     assert {horde.name for horde in hordes} == {"Elixir.My.Names", "Elixir.My.Rooms"}
     asked_of = [each for each in node.asked if "Elixir.Shop.Cart" in each.arguments]
     assert {each.function for each in asked_of} == {"whereis"}
@@ -166,7 +166,7 @@ async def test_library_that_is_not_running_is_not_queried() -> None:
 async def test_remote_process_is_not_queried() -> None:
     node = Node()
     node.other["erlang", "whereis"] = Pid(Atom(C), 9, 0, 7)
-    assert await find_hordes(node.remote, NodeId(A), {*REGISTERED}) == []
+    assert await find_horde_instances(node.remote, NodeId(A), {*REGISTERED}) == []
     assert (await node.read("libcluster")).topologies == ()
     assert node.of("proc_lib", "translate_initial_call") == []
 
@@ -175,7 +175,7 @@ async def test_many_names_are_counted_and_not_read() -> None:
     node = Node()
     node.other["ets", "info"] = 1_000_000
     state = await node.read()
-    assert state.swarm == ClusterNames(1_000_000)
+    assert state.swarm == RegisteredNames(1_000_000)
     assert node.of("Elixir.Swarm", "registered") == []
 
 
@@ -209,7 +209,7 @@ async def test_names_in_an_unexpected_format_are_still_counted() -> None:
     node = Node()
     node.other["Elixir.Swarm", "registered"] = NO_ANSWER
     state = await node.read()
-    assert state.swarm == ClusterNames(2)
+    assert state.swarm == RegisteredNames(2)
 
 
 async def test_arbitrary_responses_still_produce_lines() -> None:
@@ -242,7 +242,7 @@ async def _all() -> Node:
 )
 def test_mutating_or_revealing_calls_are_forbidden(question: RemoteCall) -> None:
     assert not is_call_allowed(question)
-    with pytest.raises(ForbiddenError):
+    with pytest.raises(CallNotAllowedError):
         encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
@@ -270,7 +270,7 @@ async def test_libraries_are_read_over_a_connection() -> None:
 def test_running_library_that_was_not_read_is_reported() -> None:
     responses = NodeResponses(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
-        libraries=LibraryState(swarm=ClusterNames(0, 0)),
+        libraries=LibraryState(swarm=RegisteredNames(0, 0)),
     )
     assert dict(detail_rows(responses)) == {
         "Swarm": "0 names, 0 here",
@@ -284,10 +284,10 @@ def test_lines_are_truncated_without_cutting_numbers() -> None:
     nodes = tuple(f"n{number}@h{number}" for number in range(12))
     held = LibraryState(
         hordes=(
-            Horde("rooms", nodes, None, 1),
-            Horde("one", ("n@a", "n@b"), ClusterNames(1, 1, ("x",))),
+            HordeSummary("rooms", nodes, None, 1),
+            HordeSummary("one", ("n@a", "n@b"), RegisteredNames(1, 1, ("x",))),
         ),
-        trackers=(Tracker("t", 1_204, -1, 1),),
+        trackers=(PresenceTracker("t", 1_204, -1, 1),),
     )
     assert list(library_detail_rows(held)) == [
         ("Horde rooms", "12 members (n0, n1, n2, n3 and 8 more); 1 child here"),
@@ -311,7 +311,7 @@ def test_lines_for_each_state_of_a_library() -> None:
         "Swarm": "names unreadable",
         "Phoenix My.Tracker": "presences unreadable",
     }
-    partial = LibraryState((Horde("rooms", answers=False),), ClusterNames(1_000_000))
+    partial = LibraryState((HordeSummary("rooms", answers=False),), RegisteredNames(1_000_000))
     assert dict(library_detail_rows(partial)) == {
         "Horde rooms": "not responding",
         "Swarm": "1,000,000 names",

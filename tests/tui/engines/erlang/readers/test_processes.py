@@ -18,7 +18,7 @@ from tui.engines.erlang.readers.processes import (
 )
 from tui.engines.erlang.rpc.abstract_format import READS
 from tui.engines.erlang.rpc.calls import (
-    ForbiddenError,
+    CallNotAllowedError,
     RemoteCall,
     encode_call,
     eval_program_call,
@@ -77,7 +77,7 @@ def test_no_other_program_is_ever_sent() -> None:
         eval_program_call(changed, []),
         RemoteCall("erl_eval", "exprs", ([BUSIEST], [])),
     ):
-        with pytest.raises(ForbiddenError):
+        with pytest.raises(CallNotAllowedError):
             encode_call(question, ME, ErlangRef(ME.node, 7, (1, 0, 0)))
 
 

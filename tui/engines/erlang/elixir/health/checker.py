@@ -16,20 +16,20 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.health.horde import find_horde_problems
 from tui.engines.erlang.elixir.health.processes import (
-    describe_duplicates,
+    duplicate_name_findings,
     find_duplicate_names,
     find_hung_processes,
 )
 from tui.engines.erlang.elixir.health.routing import (
-    describe_stale_presences,
+    check_tracker_pool_sizes,
     find_pubsub_problems,
     find_ring_problems,
-    find_tracker_problems,
+    stale_presence_findings,
 )
-from tui.engines.erlang.elixir.presence import StaleCopyTracker
+from tui.engines.erlang.elixir.presence import StalePresenceDetector
 from tui.engines.erlang.elixir.state import AppStates, connected_pairs
 from tui.engines.erlang.health.checker import FindingsAndUnsettled
-from tui.engines.findings import CandidateFinding, FindingTracker
+from tui.engines.findings import CandidateFinding, FindingDebouncer
 
 CONVERGES_US: Final = 4_000_000
 """Microseconds that a disagreement must persist. Horde synchronizes every 300 ms by default."""
@@ -43,8 +43,8 @@ class ApplicationHealthChecker:
     """
 
     def __init__(self) -> None:
-        self._tracker = FindingTracker()
-        self._copies = StaleCopyTracker()
+        self._tracker = FindingDebouncer()
+        self._copies = StalePresenceDetector()
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
     @property
@@ -74,10 +74,10 @@ class ApplicationHealthChecker:
         groups = (
             (find_hung_processes(steady), 0),
             (find_horde_problems(steady, states.keys(), reported_nodes), CONVERGES_US),
-            (describe_duplicates(steady, lasting), 0),
+            (duplicate_name_findings(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),
-            (find_tracker_problems(steady), CONVERGES_US),
-            (describe_stale_presences(steady, stale), 0),
+            (check_tracker_pool_sizes(steady), CONVERGES_US),
+            (stale_presence_findings(steady, stale), 0),
             (find_ring_problems(steady, states.keys()), CONVERGES_US),
         )
         findings, unsettled = self._tracker.update(

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import Shell
+from tui.engines.erlang.commands import ShellSyntax
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir.blocked import BlockedProcess
 from tui.engines.erlang.elixir.names import GLOBAL
@@ -37,7 +37,9 @@ def find_duplicate_names(states: AppStates) -> NodesByName:
     return {key: tuple(nodes) for key, nodes in nodes_by_name.items() if len(nodes) > 1}
 
 
-def describe_duplicates(states: AppStates, duplicates: NodesByName) -> Iterator[SubjectAndFinding]:
+def duplicate_name_findings(
+    states: AppStates, duplicates: NodesByName
+) -> Iterator[SubjectAndFinding]:
     """Yield a `(registry name, finding)` pair for each registry that has duplicate process names."""
     for registry in sorted({registry for registry, _ in duplicates}):
         names = {name: nodes for (scope, name), nodes in duplicates.items() if scope == registry}
@@ -90,7 +92,7 @@ def find_hung_processes(states: AppStates) -> Iterator[SubjectAndFinding]:
     findings: dict[frozenset[Pid], Finding] = {}
     for pid, server in sorted(hung.items(), key=lambda item: -len(item[1].callers)):
         runs_elixir = "elixir" in states[NodeId(pid.node)].applications
-        shell = Shell.ELIXIR if runs_elixir else Shell.ERLANG
+        shell = ShellSyntax.ELIXIR if runs_elixir else ShellSyntax.ERLANG
         if cycle := _find_wait_cycle(pid, waits):
             finding = _deadlock_finding(server, cycle, blocked, shell, callees)
             findings.setdefault(frozenset(cycle), finding)
@@ -145,7 +147,7 @@ def _deadlock_finding(
     server: BlockedProcess,
     cycle: list[Pid],
     blocked: Mapping[Pid, BlockedProcess],
-    shell: Shell,
+    shell: ShellSyntax,
     pids_by_name: Mapping[tuple[str, str], Pid],
 ) -> Finding:
     children = {other.child: other.child_label for other in blocked.values() if other.child}
@@ -166,7 +168,7 @@ def _deadlock_finding(
     )
 
 
-def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
+def _hung_process_finding(server: BlockedProcess, shell: ShellSyntax) -> Finding:
     node = NodeId(str(server.process.node))
     subject = f"`{server.label or format_pid(server.process)}` on {node}"
     if server.postponed:
@@ -188,7 +190,7 @@ def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     else:
         activity = f"in {server.function}"
         if len(server.monitored) == 1:
-            activity = f"waiting for {_format_target(server.monitored[0])}"
+            activity = f"waiting for {_format_process_ref(server.monitored[0])}"
         cause = f"a call has been queued for over {CALL_S:.0f} s; the server is {activity}"
     return Finding(
         "messages-wait",
@@ -202,7 +204,7 @@ def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     )
 
 
-def _format_target(target: ProcessRef) -> str:
+def _format_process_ref(target: ProcessRef) -> str:
     if isinstance(target, Pid):
         return f"{format_pid(target)} on {target.node}"
     return f"`{display_name(target[0])}` on {target[1]}"

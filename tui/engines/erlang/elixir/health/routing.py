@@ -9,7 +9,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
-from tui.engines.erlang.elixir.presence import StaleCopy
+from tui.engines.erlang.elixir.presence import StalePresenceReplica
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
 from tui.engines.erlang.elixir.state import AppStates, SubjectAndFinding, connected_pairs
@@ -91,7 +91,7 @@ def _check_shard_members(
     )
 
 
-def find_tracker_problems(states: AppStates) -> Iterator[SubjectAndFinding]:
+def check_tracker_pool_sizes(states: AppStates) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker whose `pool_size` differs between nodes.
 
     A topic's shard is its hash modulo the pool size, and a shard replicates only to its namesakes.
@@ -112,8 +112,8 @@ def find_tracker_problems(states: AppStates) -> Iterator[SubjectAndFinding]:
             yield name, finding
 
 
-def describe_stale_presences(
-    states: AppStates, copies: Sequence[StaleCopy]
+def stale_presence_findings(
+    states: AppStates, copies: Sequence[StalePresenceReplica]
 ) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker that has stopped replicating to some node."""
     for name in sorted({copy.tracker for copy in copies}):
@@ -139,15 +139,15 @@ def find_ring_problems(states: AppStates, responding: Set[NodeId]) -> Iterator[S
     for name in sorted({name for state in states.values() for name in state.rings}):
         rings = {n: state.rings[name] for n, state in sorted(states.items()) if name in state.rings}
         findings = (
-            _check_masterless_not_in_ring(name, states, rings)
+            _check_inspectors_not_in_ring(name, states, rings)
             or _check_ring_agreement(name, states, rings),
             _check_ring_owners(name, states, rings, responding),
         )
         yield from ((name, finding) for finding in findings if finding)
 
 
-def _check_masterless_not_in_ring(
-    name: str, states: AppStates, rings: Mapping[NodeId, RingLayout]
+def _check_inspectors_not_in_ring(
+    ring_name: str, states: AppStates, rings: Mapping[NodeId, RingLayout]
 ) -> Finding | None:
     """Report the names of other masterless commands in a ring. This command removes only its own."""
     names = {
@@ -159,13 +159,13 @@ def _check_masterless_not_in_ring(
         return None
     node, members = next(iter(names.items()))
     nodes = [other for other in names if names[other] == members]
-    table = f"{RING_PREFIX}Elixir.{name}"
-    table = table if table in states[node].registered else f"{RING_PREFIX}{name}"
+    table = f"{RING_PREFIX}Elixir.{ring_name}"
+    table = table if table in states[node].registered else f"{RING_PREFIX}{ring_name}"
     calls = "; ".join(format_remove_node_call(table, member) for member in members)
     fraction = _format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
     return Finding(
         "queries-refused",
-        f"Ring {name} routes {fraction} of its keys to {joined(members)}",
+        f"Ring {ring_name} routes {fraction} of its keys to {joined(members)}",
         "the ring has added another masterless command",
         tuple(nodes),
         next_step=f"run {calls} on {', '.join(nodes)}",
