@@ -1,4 +1,4 @@
-"""Tests of the detection of lost writes and stale reads, with one small history per rule."""
+"""Tests of the detection of lost writes and stale reads in short histories of client operations."""
 
 from __future__ import annotations
 

@@ -71,7 +71,9 @@ def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:
 
 
 def test_every_fact_type_with_a_timestamp_is_shifted() -> None:
-    """Find the timestamp fields of each event type by their field names."""
+    """Clock skew correction must cover every event type that contains a timestamp. The test
+    recognizes timestamp fields by their names.
+    """
     moments = ("at", "since", "last_contact", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}

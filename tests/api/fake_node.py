@@ -48,7 +48,7 @@ class FakeNode:
         self.answer: Callable[[Request], Response] = lambda _: Refusal(418, "teapot", "short")
         self.silent = False
         self.listening: list[tuple[str, int]] = []
-        """The topic and the number of remaining subscribers, for each unsubscribe."""
+        """A log of unsubscriptions. Each entry is (topic, number of remaining subscribers)."""
         self.listeners = TopicListeners(
             replace(self.config.spread, **spread),
             lambda topic, count: self.listening.append((topic, count)),
@@ -138,7 +138,9 @@ def http(
 
 
 def parse(answer: bytes) -> tuple[int, dict[str, str], bytes]:
-    """Return the status, the headers by lowercase name, and the body."""
+    """Parse an HTTP response into its status code, headers and body. Header names are converted to
+    lowercase.
+    """
     head, _, body = answer.partition(b"\r\n\r\n")
     first, *lines = head.decode().split("\r\n")
     pairs = (line.split(": ", 1) for line in lines)

@@ -137,7 +137,9 @@ async def test_http_api_serves_tls(tmp_path: Path) -> None:
 async def test_renewed_certificate_is_used_without_a_restart(
     tmp_path: Path, old_rsa: bool, new_rsa: bool
 ) -> None:
-    """The old certificate is served until the new key is written, or if the files are damaged."""
+    """The server keeps using the old TLS certificate while the new certificate's private key hasn't
+    been written yet, or while the new files are invalid.
+    """
     first, later = datetime(2030, 1, 1, tzinfo=UTC), datetime(2030, 3, 1, tzinfo=UTC)
     (tmp_path / "new").mkdir()
     files = certificate(tmp_path, first, rsa_key=old_rsa)

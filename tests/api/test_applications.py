@@ -1,5 +1,5 @@
-"""Tests of the manual's example application and of faulty user-defined actors (rooms), on real
-nodes.
+"""Tests that run user-defined actors (rooms) on real nodes. They cover the example application from
+the manual, and actors that contain bugs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""No exception escapes from the HTTP server, wherever a client's connection breaks."""
+"""Tests that the HTTP server raises no unhandled exception, no matter when a client's connection
+breaks.
+"""
 
 from __future__ import annotations
 

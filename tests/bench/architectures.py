@@ -28,7 +28,9 @@ from cluster.sim.workers import WorkerPool
 from tui.cli.commands.sim import parse_seed_range, parse_worker_count
 
 ENOUGH = 100
-"""Number of random seeds to run if the expected result is allowed to be missing for some seeds."""
+"""Maximum number of simulation runs (one per seed) for checking a result that is expected in most
+runs, but not in all.
+"""
 
 
 def sweep(

@@ -30,7 +30,9 @@ US = 1e6
 
 
 class Trial:
-    """Collects the events about one node during a single measurement."""
+    """One measurement of failure detection, which collects the cluster's events about a single
+    node.
+    """
 
     def __init__(self, on: Stage, subject: NodeId) -> None:
         self.on = on
@@ -61,7 +63,9 @@ class Trial:
         return (min(doubts) - since) / US
 
     def last_to_hold(self, state: MemberState, since: int) -> float:
-        """Return the time after `since` at which the last peer reported this state."""
+        """Return the number of seconds from the time `since` until the last peer reported that the
+        tested node is in `state`.
+        """
         latest: dict[NodeId, int] = {}
         for fact in self.facts():
             said = fact.payload

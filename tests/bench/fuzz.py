@@ -56,7 +56,7 @@ from tests.bench.soak import NoDiskLost
 
 CLUSTER_PACKETS: Final = 100_000
 TURN: Final = 50
-"""Number of packets between two steps of the simulated clock."""
+"""Number of packets to send before each advance of the simulated clock."""
 SAMPLES: Final = 12
 """Number of sample packets to keep for each message type."""
 GROWTH_MB_MAX: Final = 8.0
@@ -126,8 +126,8 @@ def damaged(rng: Random, packets: list[bytes]) -> bytes:
 
 
 def _other_values(rng: Random, data: bytearray) -> bytes:
-    """Replace some values, mostly with values of the same type. The result is still valid
-    MessagePack.
+    """Corrupt a packet by replacing up to three of its fields with random values, usually of the
+    same type. The result is still valid MessagePack.
     """
     packet = msgspec.msgpack.decode(data)
     for _ in range(rng.randint(1, 3)):
@@ -176,7 +176,9 @@ class Socket(asyncio.DatagramTransport):
 
 
 class Fuzz:
-    """A node's UDP handler, which delivers packets to a series of simulated clusters."""
+    """The fuzzer. It passes corrupt packets to a real UDP handler, and delivers those that can be
+    decoded to a simulated cluster.
+    """
 
     def __init__(self, seed: int, ring: Keyring | None) -> None:
         self._rng = Random(seed)

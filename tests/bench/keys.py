@@ -45,7 +45,9 @@ class Held(Struct):
 
 
 async def fill(data: Path, keys: int, size: int) -> None:
-    """Write keys in the node's format, with one commit per batch."""
+    """Fill a data directory with test keys in the node's storage format, committing them in
+    batches.
+    """
     loop = asyncio.get_running_loop()
     partitions = LAN.ring.partitions
     store = Store(data, NAME, "bench", partitions)

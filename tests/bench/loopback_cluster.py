@@ -1,4 +1,5 @@
-"""A cluster with a secret on loopback, whose connections are reset and whose nodes are killed and partitioned.
+"""An encrypted test cluster on the loopback interface, with fault injection: TCP resets, killed
+nodes and network partitions.
 
 Each node advertises the port of a relay in this process, so all traffic of peers and clients passes through
 the relays. A relay resets established connections, and new connections during their handshake. Partitions
@@ -35,7 +36,9 @@ RESET_GAP_S: Final = 0.5
 EARLY_RESET_SHARE: Final = 0.25
 """Share of new connections that are reset during or just after their handshake."""
 EARLY_RESET_S: Final = 0.003
-"""Maximum age in seconds of a connection that is reset early."""
+"""Maximum delay in seconds between accepting a connection and resetting it, for resets that target
+the handshake.
+"""
 RECONCILE_S: Final = 0.2
 """Seconds between two attempts to apply the current network partition to the nodes."""
 
@@ -77,7 +80,7 @@ class _DatagramRelay(asyncio.DatagramProtocol):
     ) -> None:
         self._target = target
         self._senders = senders
-        """The relay socket of each node, by the node's gossip port."""
+        """A map from each node's gossip port to the socket of that node's UDP proxy."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._senders[self._target[1]] = cast("asyncio.DatagramTransport", transport)
@@ -101,12 +104,14 @@ class LoopbackCluster(SupervisedCluster):
         self._secret_file.write_text(token_hex(32))
         self.keyring = Keyring(self._secret_file)
         self.resetting = False
-        """Whether the relays reset connections."""
+        """Whether the TCP proxies in front of the nodes currently inject connection resets."""
         self._resets = self._early_resets = self._cuts = 0
         self._connections: list[_Connection] = []
         self._minority: frozenset[str] = frozenset()
         self._applied: dict[str, frozenset[str]] = {}
-        """The minority side of the partition that each running node has applied."""
+        """The network partition that is currently configured on each running node, given as the
+        names of the nodes on the minority side.
+        """
 
     def log(self, name: str) -> Path:
         return self._data / f"{name}.log"
@@ -145,7 +150,9 @@ class LoopbackCluster(SupervisedCluster):
         return {"resets": self._resets, "early_resets": self._early_resets, "cuts": self._cuts}
 
     async def supervise(self) -> None:
-        """Run the relays, apply partitions and restart nodes, until cancelled."""
+        """Run the nodes' proxies, keep the injected network partition in place, and restart nodes
+        that exit, until this task is cancelled.
+        """
         loop = asyncio.get_running_loop()
         senders: dict[int, asyncio.DatagramTransport] = {}
         try:

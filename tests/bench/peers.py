@@ -73,7 +73,9 @@ class Agent:
             self._logged.append((monotonic(), line.decode(errors="replace")))
 
     async def when(self, event: str, name: str, since: float) -> float:
-        """Return the time after `since` at which the agent logged an event for a member."""
+        """Wait until the Serf agent logs `event` for the member `name`, and return the time of that
+        log line. Lines from before the time `since` are ignored.
+        """
         while monotonic() < since + WITHIN_S:
             for at, line in self._logged:
                 if at >= since and f"{event}: {name} " in line:
@@ -162,7 +164,9 @@ class Etcd:
         return bool(await self._ask(node, "/v3/kv/put", body, TRY_S))
 
     async def leader(self) -> int:
-        """Return the leader. Each node reports its own id in the response header."""
+        """Return the index of the etcd leader, which is the node that reports its own member ID as
+        the leader's ID.
+        """
         for node in range(NODES):
             said = await self._ask(node, "/v3/maintenance/status", {}, 5.0)
             header = said.get("header")

@@ -59,7 +59,9 @@ def run(*argv: str) -> Cost:
 
 
 def create_cluster(servers: Servers, size: int) -> str:
-    """Start masters with one replica each, and return the address of the first."""
+    """Start a Redis Cluster in which each master has one replica, and return the first node's
+    address.
+    """
     for _ in range(size):
         servers.begin("cluster-node-timeout 15000", "repl-diskless-sync-delay 0")
     hosts = [f"127.0.0.1:{port}" for port in servers.ports]
@@ -79,7 +81,7 @@ def measure_status(address: str, rounds: int) -> bool:
         "status": (sys.executable, COMMAND, "status", f"redis://{address}"),
         "redis-cli --cluster check": (str(CLI), "--cluster", "check", address),
     }
-    # The first round only writes bytecode.
+    # Discard the first round, which is a warm-up that fills Python's bytecode cache.
     results = [[run(*argv) for argv in commands.values()] for _ in range(rounds + 1)][1:]
     if any(cost.exit_status for costs in results for cost in costs):
         raise SystemExit("a command failed on the healthy cluster")
@@ -97,7 +99,9 @@ def measure_status(address: str, rounds: int) -> bool:
 def measure_terminal_app(
     argv: list[str], seconds: float, count: Callable[[], int] = lambda: 0
 ) -> tuple[float, float]:
-    """Run a program, and return its percentage of a core and the increase of `count` per second."""
+    """Run a program on a pseudo-terminal. Return its CPU usage as a percentage of one core, and the
+    growth per second of the counter that the callback `count` reads.
+    """
     pid, terminal = spawn(argv)
 
     def sample_after(delay_s: float) -> tuple[float, float, int]:

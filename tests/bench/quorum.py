@@ -123,7 +123,7 @@ async def drive(
 
 
 def key_of(number: int) -> bytes:
-    """Return a key. Consecutive numbers cycle through all keys."""
+    """Return the key for a request's sequence number. Keys repeat after `KEYS` requests."""
     return b"user:%010d" % (number % KEYS)
 
 
@@ -166,7 +166,9 @@ def _cpu_s(nodes: list[Running]) -> float:
 
 
 def skeleton(path: str, loop: str) -> dict[str, float]:
-    """Return the throughput of the minimal store with 32 concurrent requests."""
+    """Run the baseline benchmark script at `path`, and return the number of writes and reads per
+    second that it reports for 32 concurrent requests.
+    """
     script = Path(path).resolve()
     done = subprocess.run(
         [sys.executable, str(script), "1", "2"],
@@ -221,8 +223,8 @@ def beside_clear(loop: str, outstanding: int, seconds: float, rounds: int) -> No
 
 
 def beside_bare(loop: str, outstanding: int, seconds: float, rounds: int) -> None:
-    """Alternate between masterless and the minimal store, so that background load affects both
-    equally.
+    """Compare the throughput of masterless with that of the baseline key-value store in
+    `tests.bench.bare.store`. The two run alternately, so that background load affects both equally.
     """
     pairs = [
         (ours(loop, outstanding, seconds), store.rates(outstanding, seconds / 2))

@@ -38,8 +38,8 @@ PARTS = ("clients", "judged", "thousand")
 
 
 def bare_heap(events: int = 1_000_000, waiting: int = 1_000) -> float:
-    """Return the events per CPU second of a loop that pops callbacks from a heap. Each callback
-    schedules the next event.
+    """Measure the baseline, a minimal event loop that pops callbacks from a heap. Return the number
+    of events that it processes per second of CPU time.
     """
     now, order = 0, waiting
 
@@ -59,7 +59,9 @@ def bare_heap(events: int = 1_000_000, waiting: int = 1_000) -> float:
 
 
 def with_clients(seed: int, virtual_s: int = 60) -> float:
-    """Return the messages per CPU second of a simulation with clients and without faults."""
+    """Simulate a cluster with client load and no faults. Return the number of messages simulated
+    per second of CPU time.
+    """
     world = World(seed, DEMO)
     names = [f"n{i}" for i in range(1, 8)]
     for name in names:
@@ -80,7 +82,9 @@ def with_clients(seed: int, virtual_s: int = 60) -> float:
 
 
 def judged(seed: int) -> float:
-    """Return the messages per CPU second with the harshest fault schedule and every invariant."""
+    """Simulate a cluster with the most severe fault schedule and all invariant checks enabled.
+    Return the number of messages simulated per second of CPU time.
+    """
     options = options_from_seed(seed, "hell", 60 * SECOND, 7)
     began = process_time()
     result = run_trial(options)
@@ -88,7 +92,9 @@ def judged(seed: int) -> float:
 
 
 def many(nodes: int, virtual_s: int = 30) -> tuple[float, float]:
-    """Return the simulated seconds and the messages per CPU second of a large, converged cluster."""
+    """Simulate a large, stable cluster. Return the number of simulated seconds and the number of
+    messages, both per second of CPU time.
+    """
     world = World(1, LAN)
     epoch = START // EPOCH_US + 1
     hosts = [world.host(f"n{index}") for index in range(1, nodes + 1)]

@@ -86,8 +86,8 @@ KEYS_PER_S: Final = 1.0
 TOLD_EVERY_S: Final = 60.0
 WHOLE_WITHIN_S: Final = 300.0
 SETTLED_WITHIN_S: Final = 300.0
-"""This timeout and `WHOLE_WITHIN_S` exist only to stop a run that hangs, so they are long enough
-for a busy machine.
+"""Seconds to wait for hinted handoff and partition transfers to finish. Like `WHOLE_WITHIN_S`, this
+timeout is generous, because it only has to stop a run that hangs.
 """
 READS: Final = 60
 """Maximum number of attempts to read a key that is still unavailable, at one attempt per second."""
@@ -263,8 +263,8 @@ class NoDiskLost:
 
 
 class Judges:
-    """The simulator's invariants that need only the clients' history. The message of each violation
-    is recorded.
+    """A consistency checker for the history of client operations. It reuses the simulator's
+    invariant checks, and records a message for each violation.
     """
 
     def __init__(self, clients: MixedWorkloadClients) -> None:

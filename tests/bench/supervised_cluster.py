@@ -14,7 +14,8 @@ from cluster.values.members import Address
 from tests.real.hosts import Clients
 
 LOG_LINES: Final = 25
-"""Log lines to report for a node that exited unexpectedly, which is enough for a traceback."""
+"""Number of log lines to report for a node that exited unexpectedly. It is enough for a traceback.
+"""
 
 
 class SupervisedCluster(Clients, ABC):

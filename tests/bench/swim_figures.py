@@ -50,7 +50,9 @@ def share(part: int, whole: int) -> str:
 
 
 def serf(quick: bool) -> None:
-    """Compare the spread of an update with Serf's convergence simulator."""
+    """Compare how fast a gossip update spreads in masterless with the prediction of Serf's
+    convergence simulator.
+    """
     config = LAN.membership
     shares = (0.5, 0.9, 0.99, 0.9999)
     rows: list[list[str]] = []
@@ -83,7 +85,9 @@ def serf(quick: bool) -> None:
 
 
 def swim(quick: bool) -> None:
-    """Compare the time to first detection with SWIM's expected value."""
+    """Compare the time until a node failure is first detected with the time that the SWIM paper
+    predicts.
+    """
     rows: list[list[str]] = []
     for members, seeds, victims in ((8, 40, 1), (32, 12, 4), (128, 4, 10), (512, 1, 15)):
         if quick and members > 32:

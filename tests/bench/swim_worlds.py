@@ -33,7 +33,9 @@ QUIET: Final = ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0)
 
 
 def lan(**changes: object) -> Config:
-    """Return the lan profile with some membership settings changed."""
+    """Return the node configuration for local networks (the `lan` profile), with the given
+    membership settings overridden.
+    """
     membership = replace(LAN.membership, **changes)
     return replace(LAN, membership=membership, observe=QUIET)
 
@@ -72,10 +74,11 @@ def acquainted(members: int, seed: int, config: Config, *, in_step: bool = False
 
 
 def spread_s(members: int, seed: int, shares: tuple[float, ...], plants: int) -> list[list[float]]:
-    """Return the simulated seconds until each share of the members has received an update, for
-    `plants` updates.
+    """Measure how fast gossip spreads. `plants` is the number of updates to send. For each update,
+    return the simulated time in seconds that it took to reach each fraction of the cluster in
+    `shares`.
 
-    Each update is a member's new incarnation.
+    Each update announces a new incarnation number of a random member.
     """
     world = acquainted(members, seed, lan())
     rng = Random(f"{seed}/news")
@@ -106,8 +109,8 @@ def _needed(share: float, members: int) -> int:
 
 
 def _accuse(world: World, subject: NodeId) -> None:
-    """Send a member a suspicion about itself from an unknown node, so that it refutes with a new
-    incarnation.
+    """Send a member a forged message that says that it is suspected of having failed. The member
+    refutes the suspicion by incrementing its incarnation number.
 
     The member's direct response is lost, so only its gossip and its probes spread the update.
     """
@@ -135,7 +138,8 @@ SWIM: Final = lan(
 
 
 def periods_to_suspicion(members: int, seed: int, victims: int) -> list[float]:
-    """Return the probe periods from each of several silent failures to the first failed probe.
+    """Make several members fail silently. For each failure, return the number of probe periods
+    until a probe of that member first fails.
 
     As in SWIM's analysis, the periods are synchronized, and a member fails at the start of a
     period.
@@ -192,7 +196,9 @@ Variant = Literal["SWIM", "LHA-Probe", "LHA-Suspicion", "Buddy System", "Lifegua
 
 
 def lifeguard(variant: Variant) -> Config:
-    """Return one of the five configurations of the Lifeguard paper (alpha 5, beta 6, K 3, S 8)."""
+    """Return one of the five failure detector configurations that the Lifeguard paper compares. The
+    paper's tuning parameters are set to alpha=5, beta=6, K=3 and S=8.
+    """
     every = variant == "Lifeguard"
     probe = every or variant == "LHA-Probe"
     return lan(

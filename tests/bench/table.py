@@ -24,8 +24,8 @@ PATIENCE_S = 3_600
 
 
 class Figure(Struct, frozen=True):
-    """Identifies one figure in a benchmark's output. In `program`, `{n}` is replaced with the
-    number of rounds, and `{keys}` with the number of keys.
+    """A reference to one metric in a benchmark's output. In the command line `program`, `{n}` is
+    replaced with the number of rounds, and `{keys}` with the number of keys.
     """
 
     program: str
@@ -33,7 +33,7 @@ class Figure(Struct, frozen=True):
 
 
 class Row(Struct, frozen=True):
-    """One line of the table."""
+    """One performance goal, which is printed as a row of the results table."""
 
     key: str
     what: str

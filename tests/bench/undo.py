@@ -1,9 +1,11 @@
-"""Measures how long undo takes in step mode, after two simulated minutes with the default workload.
+"""Measures how long it takes to undo one step in the simulator's single-step mode. The simulation
+first runs the default workload for two simulated minutes.
 
     python -m tests.bench.undo [--nodes 5] [--seconds 120]
 
-Prints one JSON line per architecture, in elapsed seconds. A figure includes the simulation's response and
-the dashboard's next frame. The steps include a long timer and a kill.
+Prints one JSON line per architecture, with elapsed times in seconds. Each time covers undoing the
+step and drawing the dashboard's next frame. The undone steps include sending requests, advancing
+the clock until a timer fires, and killing a node.
 """
 
 from __future__ import annotations

@@ -70,9 +70,7 @@ def incident_at(at: int, build_facts: Tell = story) -> Incident:
 
 
 def wait_of(stage: IncidentStage) -> str:
-    """Return the code of the condition that a recovery stage is waiting for, followed by the names
-    of the nodes that it is waiting for.
-    """
+    """Describe what a recovery stage is waiting for, as a reason code followed by node names."""
     return " ".join((stage.wait_code, *stage.wait_nodes))
 
 

@@ -1,4 +1,6 @@
-"""Brute-force linearizability check that tries every order and every subset of unknown outcomes."""
+"""A brute-force linearizability check. It tries every order of the operations, both with and
+without each operation whose outcome is unknown.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,9 @@ from cluster.analysis.history import ClientOperation
 
 
 def has_an_order(operations: tuple[ClientOperation, ...]) -> bool:
-    """Return whether a valid order exists. The search is exponential, so keep histories small."""
+    """Return whether the operations are linearizable. The search takes exponential time, so keep
+    histories small.
+    """
     due = [d for d in operations if d.outcome == "ok"]
     maybe = [d for d in operations if d.outcome == "maybe" and d.is_mutation]
     maybe += [d for d in due if d.retried]

@@ -1,4 +1,5 @@
-"""The least that a program must do to read Cassandra's tables: send queries and decode the replies.
+"""A minimal Cassandra client that serves as a benchmark baseline. It only sends queries and decodes
+the replies.
 
     python -m tests.bench.bare.cassandra_client PORT FILE
 

@@ -54,7 +54,9 @@ class Rate(msgspec.Struct, frozen=True):
 
 
 class Link(asyncio.Protocol):
-    """A connection that batches the messages of each iteration of the event loop."""
+    """A TCP connection that buffers outgoing messages, and writes them once per iteration of the
+    event loop.
+    """
 
     def __init__(self, heard: Callable[[Link, Message], None]) -> None:
         self._heard = heard
@@ -89,7 +91,7 @@ class Link(asyncio.Protocol):
 
 
 class Replica:
-    """One of the three replicas."""
+    """A server that stores one of the three replicas of this benchmark's key-value data."""
 
     def __init__(self, index: int, log: Path) -> None:
         self._index = index
@@ -179,8 +181,8 @@ class Replica:
 async def ask(
     addresses: list[tuple[str, int]], kind: Kind, outstanding: int, seconds: float
 ) -> tuple[float, int]:
-    """Run a fixed number of concurrent operations. Return the operations per second and their total
-    number.
+    """Generate load with a fixed number of requests in flight. Return the number of operations per
+    second and the total number of operations.
     """
     loop = asyncio.get_running_loop()
     numbers = count()
@@ -218,7 +220,7 @@ def _client(
 
 
 def rates(outstanding: int, seconds: float) -> dict[Kind, Rate]:
-    """Return the durable writes and the quorum reads per second."""
+    """Measure the throughput of durable writes and of quorum reads, in operations per second."""
     context = multiprocessing.get_context("fork")
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
     addresses = [each.getsockname() for each in sockets]

@@ -19,11 +19,13 @@ _EXCHANGE_NUMBERS: Final = count()
 
 
 class RequestError(Exception):
-    """The broker rejected a request, or closed the channel or the connection."""
+    """The error raised when the broker rejects a request, or closes the channel or connection."""
 
 
 class Session:
-    """One channel, whose callbacks can be awaited."""
+    """An asyncio wrapper around one AMQP channel, which turns pika's callbacks into awaitable
+    calls.
+    """
 
     def __init__(self) -> None:
         self._events: asyncio.Queue[Any] = asyncio.Queue()

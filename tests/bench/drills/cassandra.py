@@ -24,7 +24,9 @@ PORT: Final = 9042
 RACKS: Final = {1: "a", 2: "a", 3: "b", 4: "c"}
 TOKENS: Final = {n: [(n - 5 + 4 * turn) * 2**61 + 2**60 for turn in (0, 1)] for n in RACKS}
 ATTEMPTS: Final = 3
-"""The number of times that a request is sent, because a busy machine causes single timeouts."""
+"""Maximum number of attempts per request. Requests are retried because they occasionally time out
+on a busy machine.
+"""
 _VALUE: Final = "stored"
 _PROPERTIES: Final = (
     "ring_delay_ms=4000", "broadcast_interval_ms=2000", "skip_wait_for_gossip_to_settle=0",
@@ -223,7 +225,9 @@ class Drill(System):
         return not self.is_readable(node) or any(r.error for r in self.requests(node))
 
     def _has_stopped_writing(self, node: int) -> bool:
-        """Write through a node, and return whether it has reacted to its full disk."""
+        """Return whether a node with a full disk has closed its CQL port. If the port is still
+        open, send more requests to trigger the disk failure.
+        """
         if not self.rig.listens(node, PORT):
             return True
         self.requests(node)

@@ -161,7 +161,8 @@ class Drill(System):
 
     def is_whole(self) -> bool:
         if not self._are_all_connected():
-            # Before version 3.3, a node reconnects only if a request names its peer.
+            # Before CouchDB 3.3, a node reconnects to a peer only when it receives a request for
+            # that peer, so send such requests.
             for node, peer in combinations(self.rig.nodes, 2):
                 with suppress(RigError):
                     self._call(node, "GET", f"/_node/{self.name(peer)}/_system")
@@ -175,7 +176,8 @@ class Drill(System):
                     copies = [self._call(1, "GET", f"/_node/{n}/{path}") for n in owners]
                     if len({copy["doc_count"] for copy in copies}) == 1:
                         continue
-                # Internal replication gives up if a node connects before it has finished starting.
+                # Trigger the shard synchronization manually. CouchDB abandons its automatic
+                # synchronization if a node connects before it has finished starting.
                 with suppress(RigError):  # `_call` treats the normal response, 202, as an error.
                     self._call(1, "POST", f"/{database}/_sync_shards", {})
                 return False

@@ -14,7 +14,9 @@ from tests.bench.drills.rig import Rig, RigError, in_parallel, until
 from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
 
 _VALUE: Final = "x" * 20_000
-"""A value that makes the database file grow, so that a full disk takes effect."""
+"""A value that is large enough to make etcd's database file grow, so that writing it fails on a
+full disk.
+"""
 
 
 class Drill(System):

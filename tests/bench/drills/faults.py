@@ -9,13 +9,17 @@ from typing import Final, NamedTuple
 KINDS: Final = ("kill", "pause", "link", "split", "empty-disk", "full-disk", "switch")
 _WEIGHTS: Final = (3, 1, 1, 1, 1, 1, 2)
 SHORT_FORM: Final = ((), *((kind,) for kind in KINDS), ("kill", "kill"))
-"""The fault kinds for each round of a short run: no fault, each kind alone, and two kills."""
+"""The faults to inject in each round of a short test run. The first round has no fault, each
+following round has one kind of fault, and the last round kills two nodes.
+"""
 
 
 class Fault(NamedTuple):
     kind: str
     nodes: tuple[int, ...]
-    """The affected node, the two ends of a blocked link, or the smaller side of a split."""
+    """The nodes that the fault targets: a single node, the two ends of a blocked link, or the
+    smaller side of a network partition.
+    """
     switch: str = ""
     """The name of the setting or command (`Switch`) to apply, if `kind` is "switch"."""
 

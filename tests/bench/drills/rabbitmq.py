@@ -199,7 +199,9 @@ class Drill(System):
             sleep(5)
 
     def repair(self, faults: Sequence[Fault]) -> None:
-        """Start the dead brokers. Restart those that the faults have left inconsistent."""
+        """Start the brokers that are down. Also restart brokers whose state a fault, such as a full
+        disk, might have made inconsistent.
+        """
         if any(fault.kind == "empty-disk" for fault in faults):
             raise BeyondRepairError("a broker has lost its queues and its membership")
         uses_mnesia = "mirrored" in self._queues
@@ -225,7 +227,9 @@ class Drill(System):
         return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)
 
     def _defects(self) -> str:
-        """Describe the first broker that sees an incomplete cluster, or return an empty string."""
+        """Ask each broker which parts of the cluster are missing or haven't recovered. Return the
+        first such report, or an empty string if there is none.
+        """
         for node in self.rig.nodes:
             try:
                 if (parts := self._evaluate(node, _DEFECTS, 20)) != "[]":
@@ -246,7 +250,9 @@ class Drill(System):
         return {"HOME": str(WORK), "PATH": programs + os.environ["PATH"]}
 
     def _evaluate(self, node: int, expression: str, timeout_s: float = 300) -> str:
-        """Evaluate an expression on a broker, as `rabbitmqctl eval` does at far greater cost."""
+        """Evaluate an Erlang expression on a broker. This is a much cheaper equivalent of
+        `rabbitmqctl eval`.
+        """
         command = ["erl_call", "-R", "-sname", self.name(node), "-c", _COOKIE, "-e"]
         reply = self.rig.run(
             command, env=self._environment(), stdin=f"{expression}.\n", timeout_s=timeout_s

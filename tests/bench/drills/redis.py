@@ -161,13 +161,15 @@ class Drill(System):
             self._add_replica(node, members[0])
 
     def _rewrite_log(self, node: int) -> None:
-        """Replace an append-only file, which Redis 7.0 can't always load after a partial write."""
+        """Rewrite a node's append-only file with BGREWRITEAOF, and wait for the rewrite to finish.
+        Redis 7.0 can't always load the old file after a partial write.
+        """
         until(lambda: self._say(node, "BGREWRITEAOF"), f"n{node} to start a rewrite", 30)
         done = {"aof_rewrite_in_progress": "0", "aof_rewrite_scheduled": "0"}
         until(lambda: done.items() <= self._info(node).items(), f"n{node}'s rewrite", 30)
 
     def _add_replica(self, node: int, member: int) -> None:
-        """Make an empty node the replica of a master that has none."""
+        """Make an empty node a replica of a master that currently has no replica."""
         table = self._table(member)
         master = next(r[0] for r in table if r[8:] and all(other[3] != r[0] for other in table))
         self._say(node, "CLUSTER", "MEET", self.rig.host(member), str(PORT))

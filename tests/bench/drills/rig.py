@@ -86,14 +86,18 @@ def until(condition: Callable[[], object], what: str, within_s: float = 120.0) -
 
 
 def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> dict[Item, Result]:
-    """Call a function for all items at once, so that their timeouts overlap."""
+    """Call a function on all items concurrently, so that slow calls don't delay each other. Return
+    the result for each item.
+    """
     listed = list(items)
     with ThreadPoolExecutor(max(len(listed), 1)) as pool:
         return dict(zip(listed, pool.map(function, listed), strict=True))
 
 
 class Rig:
-    """The hosts, disks and server processes of the nodes 1 to `count`."""
+    """The test environment, which manages a network namespace, a disk and a server process for each
+    node. Nodes are numbered from 1.
+    """
 
     def __init__(self, count: int, disk_mb: int) -> None:
         self.nodes = tuple(range(1, count + 1))
@@ -151,7 +155,8 @@ class Rig:
         stdin: str = "",
         timeout_s: float = 120.0,
     ) -> str:
-        """Run a command, on a node's host if `on` is given, and return its output.
+        """Run a command and return its output. If `on` is a node number, the command runs in that
+        node's network namespace.
 
         Raises:
             RigError: The command failed or timed out.
@@ -232,7 +237,7 @@ class Rig:
         self.run(["find", self.disk(node), "-mindepth", "1", "-delete"])
 
     def fill_disk(self, node: int) -> None:
-        """Leave no free block on a node's disk. Shrinking the disk first saves memory."""
+        """Fill a node's disk. The disk is a tmpfs, so it is shrunk first to save memory."""
         with suppress(RigError):  # Shrinking fails if the server has just written more data.
             self._resize(node, shutil.disk_usage(self.disk(node)).used // 2**20 + 2)
         with suppress(OSError), (self.disk(node) / "filler").open("wb", buffering=0) as filler:

@@ -17,7 +17,7 @@ class Report(NamedTuple):
 
     arguments: tuple[str, ...]
     listed: tuple[int, ...]
-    """The nodes whose addresses the command was given."""
+    """The nodes whose addresses were passed to `status` on its command line."""
     exit_status: int
     document: Json
     """The JSON output. It is empty if the command printed none."""
@@ -33,7 +33,7 @@ class Report(NamedTuple):
 
 
 class Experience(NamedTuple):
-    """The outcomes of the client's requests through every running node."""
+    """The results of the test reads and writes that a client sent to each running node."""
 
     requests: Mapping[int, Sequence[Request]]
 

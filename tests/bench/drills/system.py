@@ -18,7 +18,7 @@ Json = dict[str, Any]
 
 
 class Request(NamedTuple):
-    """The outcome of one request of the system's own client."""
+    """The result of one read or write that was sent with the tested system's native client."""
 
     operation: str
     """Either "read" or "write"."""
@@ -32,7 +32,9 @@ class Request(NamedTuple):
 
 @dataclass(frozen=True)
 class Switch:
-    """One of the system's own settings or commands that takes a node out of normal service."""
+    """An administrative setting or command of the tested system that takes a node out of normal
+    service.
+    """
 
     turn_on: Callable[[int], object]
     turn_off: Callable[[int], object]
@@ -51,7 +53,7 @@ class System(ABC):
 
     node_count: ClassVar[int] = 3
     disk_mb: ClassVar[int] = 512
-    """The size limit of each disk. Only the used part takes memory."""
+    """The size of each node's in-memory disk (tmpfs), in megabytes. Free space uses no memory."""
     detection_s: ClassVar[float]
     """Seconds that the system needs to detect a fault and fail over, with the timeouts that this
     test configures.
@@ -66,7 +68,9 @@ class System(ABC):
     def __init__(self, rig: Rig, server: str | None) -> None:
         self.rig = rig
         self.server = server
-        """The value of `--server`, or None for the installed version."""
+        """The server installation to test, from the `--server` option. None selects the version
+        that is installed on this machine.
+        """
 
     @classmethod
     @abstractmethod
@@ -83,13 +87,13 @@ class System(ABC):
 
     @abstractmethod
     def start(self, node: int) -> None:
-        """Start a node with `rig.spawn`, as its supervisor would. Its disk might be empty, and
-        the server might exit again.
+        """Start a node's server process with `rig.spawn`, as a service manager would. The data
+        directory might be empty, and the server isn't guaranteed to stay up.
         """
 
     @abstractmethod
     def address(self, nodes: Sequence[int]) -> str:
-        """Return the address argument of `status` that lists these nodes."""
+        """Return the argument that makes `masterless status` connect to these nodes."""
 
     @abstractmethod
     def name(self, node: int) -> str:
@@ -97,7 +101,9 @@ class System(ABC):
 
     @abstractmethod
     def requests(self, node: int) -> list[Request]:
-        """Read and write every range through a node. This runs in one thread for each node."""
+        """Send reads and writes for every key range to one node, and return their results. The
+        caller tests all nodes concurrently, each in its own thread.
+        """
 
     @abstractmethod
     def switches(self) -> Mapping[str, Switch]:
@@ -145,7 +151,7 @@ class System(ABC):
         ]
 
     def blind_spot(self, faults: Sequence[Fault]) -> str | None:
-        """Return the phrase in the system's manual page that documents that `status` can't detect
-        these faults, or None if there is no such limitation.
+        """If `status` is documented as unable to detect these faults, return the phrase from the
+        manual that says so. Otherwise, return None.
         """
         return None

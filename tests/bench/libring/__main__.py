@@ -33,8 +33,8 @@ from tui.engines.erlang.boot import BOOT_WAIT_S
 COMMAND: Final = str(Path(__file__).parents[3] / "masterless.py")
 NODES: Final = ("depot@127.0.0.1", "depot2@127.0.0.1")
 BOOTS_S: Final = (0, 2, 5, 14, 24)
-"""Boot delays in seconds before the hash rings start. The last two are longer than the inspector
-waits for a booting node.
+"""Delays in seconds between the start of an Elixir node and the creation of its hash rings. The
+last two exceed the time for which masterless waits for a node to boot.
 """
 SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGKILL)
 CONNECTS_WITHIN_S: Final = 40.0
@@ -55,7 +55,9 @@ write.("depot.rel", {:release, {~c"depot", ~c"1"}, {:erts, :erlang.system_info(:
 class Configuration(NamedTuple):
     options: str
     accepts_inspector: bool = False
-    """Whether libring's node whitelist and blacklist allow the inspector's node name."""
+    """Whether libring's whitelist and blacklist allow the Erlang node name that masterless connects
+    with.
+    """
     adds_hidden_nodes: bool = True
 
 
@@ -72,7 +74,9 @@ CONFIGURATIONS: Final = {
 
 
 class Drill:
-    """Runs the restart rounds for one libring configuration."""
+    """A test that repeatedly restarts Elixir nodes with one libring configuration while masterless
+    inspects them.
+    """
 
     def __init__(self, cluster: Beams, release: Path, configuration: Configuration) -> None:
         self.totals = Counter[str]()
@@ -113,8 +117,9 @@ class Drill:
             self.totals["restarts"] += 1
             self.totals["reconnected"] += await self._await_connections(inspector)
             _, failed = await self._counts(names)
-            # If all nodes restart, a ring can start while the inspector is connected to read the boot
-            # progress.
+            # If all nodes restart and boot slowly, masterless connects to check their progress.
+            # libring might create a hash ring at that moment, so these failures are counted
+            # separately.
             is_probed = names == NODES and delay_s > BOOT_WAIT_S
             self.totals["rings started during a probe"] += is_probed and failed > 0
             self.totals["failed during a probe" if is_probed else "failed after a restart"] += (
@@ -165,7 +170,9 @@ class Drill:
         return streak == 8
 
     async def _counts(self, names: tuple[str, ...] = NODES) -> tuple[int, int]:
-        """Return the number of calls, and of failed calls, since the nodes booted."""
+        """Return the total number of calls that the Elixir application has made since the nodes
+        booted, and the number of those calls that failed.
+        """
         replies = [await self._nodes[name].evaluate("depot:counts()") for name in names]
         pairs = [reply.strip("{}").split(",") for reply in replies]
         return sum(int(calls) for calls, _ in pairs), sum(int(failed) for _, failed in pairs)

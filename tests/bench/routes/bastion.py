@@ -75,7 +75,9 @@ class Laptop:
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(HOME), "LANG": "C.UTF-8"}
 
     def command(self, *words: str | Path) -> Command:
-        """Return a command that runs on the laptop, where the nodes' names don't resolve."""
+        """Wrap a command so that it runs in the client's network namespace, where the nodes' host
+        names don't resolve.
+        """
         script = f'mount --bind {WORK}/laptop-hosts /etc/hosts && exec "$@"'
         return ["nsenter", "--net=/run/netns/laptop", "unshare", "-m", "sh", "-c", script, "sh", *words]  # fmt: skip
 

@@ -1,8 +1,9 @@
 """Checks that each fault gives the same reason codes directly and through SSH.
 
-Each system is healthy, and then has one node paused, split from the others and killed. The healthy
-cluster is also read over a link with a round-trip time of 80 ms. Through one forwarded port,
-`status` must suggest a route. Exits with 1 after a difference.
+Each system is checked while it is healthy, and then while one node is paused, partitioned or
+killed. The healthy cluster is also checked over a link with a round-trip time of 80 ms. If only one
+node is reachable through port forwarding, `status` must suggest `--via`. Exits with status 1 if any
+results differ.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from tests.bench.routes.systems import RedisMasters
 from tests.bench.routes.watching import watching
 
 REDIS = "redis://n1:6379"
-"""A name that resolves only on the bastion."""
+"""A Redis URL whose host name resolves only on the SSH bastion host."""
 HEALTHY = (0, [])
 ROUTE_FAILED = (3, ["route-failed/"])
 FINE = ('"fine":true',)
