@@ -166,7 +166,9 @@ class Browser:
     async def open(
         self, url: str, *, size: tuple[int, int] = (1280, 800), phone: bool = False, first: str = ""
     ) -> Page:
-        """Open a tab without waiting for it to load. The script `first` runs before the page's own."""
+        """Open a tab without waiting for it to load. `first` is JavaScript code that runs before
+        the page's own scripts.
+        """
         target = (await self.send("Target.createTarget", {"url": "about:blank"}))["targetId"]
         attached = await self.send("Target.attachToTarget", {"targetId": target, "flatten": True})
         session = attached["sessionId"]

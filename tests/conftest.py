@@ -21,7 +21,7 @@ SHARED_SCENARIOS = (
     ("tests/tui/engines/redis/",),
     ("tests/tui/engines/etcd/",),
 )
-"""Sets of test files that share cached scenarios. Each set runs in one process."""
+"""Groups of test files that reuse the same cached test data. Each group runs in one process."""
 SHARED_BUILDS = (
     "tests/cli/test_installed.py",
     "tests/talk/site/test_browser.py",
@@ -59,15 +59,17 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_sessionfinish() -> None:
-    """Collect garbage once, which reports unclosed resources, and then exclude the cached scenarios.
-    pytest and the interpreter would otherwise visit them in several more collections before the exit.
+    """Run the garbage collector once to report unclosed resources. Then freeze the surviving
+    objects, so that later collections don't slow the exit by scanning cached test data.
     """
     gc.collect()
     gc.freeze()
 
 
 class OneProcessPerFile(LoadGroupScheduling):
-    """Runs the tests of one file in one process, so that they share fixtures."""
+    """A pytest-xdist scheduler that runs all tests of a file in one process, so that they share
+    fixtures.
+    """
 
     def _split_scope(self, nodeid: str) -> str:
         if paths := next(filter(nodeid.startswith, SHARED_SCENARIOS), None):
@@ -76,7 +78,9 @@ class OneProcessPerFile(LoadGroupScheduling):
 
 
 class OneProcessPerBuild(LoadGroupScheduling):
-    """Distributes single tests, except those of the files in `SHARED_BUILDS`."""
+    """A pytest-xdist scheduler that assigns tests to workers individually, but runs each file in
+    `SHARED_BUILDS` in one process.
+    """
 
     def _split_scope(self, nodeid: str) -> str:
         return next(filter(nodeid.startswith, SHARED_BUILDS), nodeid)

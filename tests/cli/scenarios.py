@@ -74,8 +74,8 @@ FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
 def incidents_at(at: int, make_facts: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
-    """Return the `incidents` report at time `at` of a scripted failure. The report uses only the
-    nodes' own events, and not those of the fault injector.
+    """Return what the `incidents` command reports about a scripted node failure at the time `at`.
+    The report uses the nodes' events, and ignores the fault injector's events.
     """
     facts = [f for f in make_facts() if f.at <= at and f.node not in (LAB, OBSERVER)]
     return build_incidents_document(FailureHistory(facts, FIVE, [], {}), at)

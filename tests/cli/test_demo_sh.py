@@ -72,7 +72,9 @@ class Checkout:
         self.stub_python = self.tool("stub-python", STUB_PYTHON)
 
     def copy_source(self) -> None:
-        """Copy the packages, which only the tests that run a real Python need."""
+        """Copy the project's Python packages into this checkout. Only the tests that run a real
+        Python interpreter need them.
+        """
         for name in PACKAGES:
             shutil.copytree(ROOT / name, self.root / name, ignore=shutil.ignore_patterns("*.pyc"))
 
@@ -118,7 +120,7 @@ class Checkout:
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Checkout:
-    """Return a checkout that has uv but no Python."""
+    """Return a test checkout whose PATH has the `uv` package manager but no Python."""
     made = Checkout(tmp_path)
     made.tool("uv", STUB_UV)
     return made

@@ -1,4 +1,6 @@
-"""Tests that the wheel, plain or compiled, runs from an empty directory on each available Python."""
+"""Tests that the installed wheel runs outside the source tree on each available Python version.
+They cover the pure-Python and the compiled wheel.
+"""
 
 from __future__ import annotations
 

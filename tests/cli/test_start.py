@@ -30,7 +30,7 @@ HOLDS_BACK = subprocess.run(
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """Return a checkout that is already set up with the current Python."""
+    """Return a checkout whose environment is already installed and uses the current interpreter."""
     for name in ("cluster", "tui", "talk", "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)
     shutil.copy(ROOT / "demo.sh", tmp_path)

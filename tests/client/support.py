@@ -58,7 +58,9 @@ async def raw_server(response: bytes = b"") -> AsyncGenerator[tuple[str, list[by
 
 
 class ThreadedClient:
-    """Gives `Client` the interface of `AsyncClient`, so that one test covers both."""
+    """An adapter that gives the synchronous `Client` the interface of `AsyncClient`, so that one
+    test can cover both clients.
+    """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self.client = masterless.Client(*args, **kwargs)

@@ -41,7 +41,7 @@ def connect(request: pytest.FixtureRequest) -> Any:
 
 
 def node(*responses: Any) -> FakeNode:
-    """Return a node that gives these responses in order, and then repeats the last one."""
+    """Return a fake node that sends `responses` in order, and then repeats the last response."""
     fake = FakeNode()
     fake.answer = lambda _: responses[min(len(fake.asked), len(responses)) - 1]
     return fake

@@ -1,4 +1,4 @@
-"""A wrong call of the public API raises an error that names its cause, before any I/O."""
+"""Tests that an invalid call to the public API raises a descriptive error before any I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests that a write which the client or a node repeats takes effect once."""
+"""Tests that a write is applied only once, even if the client or a node retries it."""
 
 from __future__ import annotations
 

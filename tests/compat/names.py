@@ -62,8 +62,8 @@ def _accepts_keywords(callee: Any, positional: int, keywords: list[str]) -> bool
 
 
 def call_problem(callee: Any, words: list[str]) -> str:
-    """Return the reason why `callee` no longer accepts the parameter list `words` of an earlier
-    release, or an empty string if it does.
+    """Check that `callee` still accepts the parameters that it had in an earlier release, which
+    `words` lists. Return a description of the mismatch, or an empty string.
     """
     try:
         current = list(signature(callee).parameters.values())

@@ -142,7 +142,9 @@ def missing_keys(release: Path, output: str, current: set[str]) -> set[str]:
 
 
 def checked_json(release: Path, output: str, *args: object, **options: Any) -> Any:
-    """Run a command with `--json`, and check that its document has all of its old keys."""
+    """Run a command with `--json`, and check that the output still has every JSON key that the
+    earlier release printed.
+    """
     document = json.loads(masterless(*args, "--json", **options))
     assert not missing_keys(release, output, json_keys(document))
     return document

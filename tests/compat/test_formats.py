@@ -39,7 +39,9 @@ def _inner(shape: inspect.Type) -> Iterator[inspect.Type]:
 
 
 def _lines(place: str, shape: inspect.Type, seen: set[type]) -> Iterator[str]:
-    """Yield one line per reachable struct, identified by field path so that classes can be renamed."""
+    """Yield a line that describes each struct type nested in `shape`. A line identifies its struct
+    by field path, so renaming a class doesn't change the line.
+    """
     for part in _inner(shape):
         if isinstance(part, inspect.LiteralType):
             yield f"{place} is one of: {' | '.join(map(str, part.values))}"

@@ -1,4 +1,6 @@
-"""A program's subclass can override a renamed method or property by its old name."""
+"""Tests that a subclass in an external program can still override a renamed method or property
+under its old name.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The recordings, decks, settings and programs of earlier releases still work.
-
-Each directory beside this file is named after a release, and holds files that were made with it.
+"""Tests that the recordings, slide decks, settings and client programs of earlier releases still
+work. Each directory beside this file holds the files that one release produced, and is named after
+that release.
 """
 
 from __future__ import annotations

@@ -69,7 +69,7 @@ def find_parser(path: list[str]) -> argparse.ArgumentParser:
 def _commands(
     path: list[str], parser: argparse.ArgumentParser
 ) -> Iterator[tuple[list[str], str, argparse.ArgumentParser]]:
-    """Yield the path, the help string and the parser of each command below `parser`."""
+    """Yield each subcommand of `parser` as (command words, help string, subcommand parser)."""
     for name, summary in _subcommands(parser).items():
         command = find_parser([*path, name])
         yield [*path, name], summary, command

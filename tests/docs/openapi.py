@@ -25,7 +25,7 @@ Json = dict[str, Any]
 
 
 def served_operations() -> dict[str, Route]:
-    """Return the route of each operation that the server handles, by names such as `GET /kv/KEY`."""
+    """Return the server's HTTP routes, keyed by method and path, such as `GET /kv/KEY`."""
     return {f"{method} {route.path}": route for route in ROUTES for method in route.methods}
 
 

@@ -167,7 +167,9 @@ def _codes(heading: str, section: str, codes: Iterable[str]) -> str:
 
 
 def _objects() -> dict[str, types.StructType]:
-    """Return the object types by name. Each type is followed by the types that it contains."""
+    """Return the struct types of the `status` JSON output, keyed by name. Each type precedes the
+    types that are nested in it.
+    """
     objects: dict[str, types.StructType] = {}
 
     def visit(name: str, struct: types.StructType) -> None:

@@ -30,7 +30,9 @@ def wait_dead(process: subprocess.Popen[bytes]) -> int:
 
 
 def close_and_reap(cleanup: CleanupProcess, process: subprocess.Popen[bytes]) -> int:
-    """Reap the process during `close`, because the cleanup process waits for zombies too."""
+    """Close `cleanup` while reaping `process`. The cleanup process would otherwise keep waiting for
+    the zombie to disappear.
+    """
     with ThreadPoolExecutor(1) as pool:
         status = pool.submit(wait_dead, process)
         cleanup.close()

@@ -23,7 +23,9 @@ def address(name: str) -> NodeAddresses:
 
 
 class Board:
-    """A fake cluster of one shared dictionary and several nodes that can each fail."""
+    """A fake cluster whose nodes store their data in one shared dictionary. A test can make each
+    node fail.
+    """
 
     def __init__(self) -> None:
         self.values: dict[str, bytes] = {}

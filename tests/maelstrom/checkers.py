@@ -22,7 +22,9 @@ class Verdict(Struct):
 
 
 class Element(Struct):
-    """The operations that show when one element was added to the set, seen and found missing."""
+    """The history of one set element: when it was added, when a read returned it, and when a read
+    missed it.
+    """
 
     known: JepsenOp | None = None
     """The first operation that proved that the element exists: an acknowledged add, or a read."""

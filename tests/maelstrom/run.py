@@ -101,7 +101,9 @@ def arguments() -> argparse.ArgumentParser:
 
 
 def elle_words(op: JepsenOp, workload: str) -> JepsenOp:
-    """Return an operation with its name for export: "add" for a broadcast, "count" for an increment."""
+    """Rename an operation for the exported Jepsen history. A broadcast becomes "add", and an
+    increment becomes "count".
+    """
     if op.f == "broadcast":
         return replace(op, f="add")
     return replace(op, f="count") if op.f == "add" and "counter" in workload else op

@@ -16,7 +16,7 @@ NOW = 1_000_000_000 * SECOND
 
 
 class Talk:
-    """A single node with one client."""
+    """A test harness in which one client exchanges Maelstrom messages with one node."""
 
     def __init__(self, workload: Workload = "broadcast") -> None:
         self.complaints: list[str] = []

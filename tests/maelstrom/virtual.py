@@ -35,7 +35,7 @@ class VirtualClock:
 
 
 class VirtualNode:
-    """An adapter whose timers run on the virtual clock."""
+    """An in-process Maelstrom node whose timers run on the virtual clock."""
 
     def __init__(
         self, adapter: MaelstromAdapter, clock: VirtualClock, write: Callable[[bytes], None]

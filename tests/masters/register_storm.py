@@ -42,7 +42,7 @@ EXCLUDED_FAULTS = ("join", "leave")
 
 @dataclass
 class Storm:
-    """One simulation and the history of its clients."""
+    """A simulated cluster under random faults, with the history of its clients' operations."""
 
     seed: int
     kind: ArchitectureName

@@ -33,7 +33,7 @@ class Mastered:
         self.wait(3)
 
     def start(self, name: str) -> None:
-        """Start a node, with running nodes as its seeds."""
+        """Start a node that joins the cluster through nodes that are already running."""
         others = [n for n, host in self.world.hosts.items() if host.node is not None]
         self.world.start(name, tuple(others[:2]))
 

@@ -86,7 +86,9 @@ def test_checker_reports_siblings_as_two_values_at_once() -> None:
 
 
 def seen_within(limit: int, first: int = 1) -> int:
-    """Simulate `limit` consecutive seeds, and return the first that reveals a bug, or 0 if none does."""
+    """Run simulations with consecutive random seeds. `limit` is the number of seeds to try. Return
+    the first seed that reveals a bug, or 0 if none does.
+    """
     for seed in range(first, first + limit):
         storm = Storm(seed, "majority")
         try:

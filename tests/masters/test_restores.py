@@ -109,7 +109,9 @@ def test_ordinary_restart_votes_while_the_third_voter_is_unresponsive() -> None:
 
 
 def test_copy_with_a_vote_but_no_keys_or_member_list_is_detected() -> None:
-    """A backup can contain only an election vote, because a node may vote before it saves its peers."""
+    """A backup might contain an election vote and nothing else, because a node can vote before it
+    saves its member list.
+    """
     cluster = ThreeVoters(*THREE)
     backup = cluster.world.host(N2).disk.backup()
     del backup.durable.metas[SAVED_STATE]

@@ -38,7 +38,7 @@ class ThreeVoters(Mastered):
         self.world.host(name).config = replace(self.world.config, architecture=architecture)
 
     def replace_disk(self, name: str, disk: Disk | None = None) -> None:
-        """Kill the node, and give it this disk or an empty one."""
+        """Kill the node, and replace its disk with `disk`, or with an empty disk by default."""
         self.world.kill(name)
         self.world.host(name).disk = disk or Disk()
 

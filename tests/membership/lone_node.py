@@ -44,7 +44,7 @@ def packet(
 
 
 class Lone:
-    """A single node whose inputs the test supplies."""
+    """A test harness that passes packets and timer events directly to a single node."""
 
     def __init__(self, *peers: str, config: Config = DEMO) -> None:
         self.now = START

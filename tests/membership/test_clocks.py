@@ -1,5 +1,5 @@
-"""Tests of membership under clock skew. A node's epoch identifies its current process, and peers
-accept an implausible epoch once they receive it again.
+"""Tests of membership under clock skew. A node's epoch is a clock-based number that identifies its
+current process. Peers accept an implausible epoch only after they receive it again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Tests of members that return with new disks. Replacing several at once can lose keys."""
+"""Tests of members that restart with empty disks. The cluster can lose keys if several members lose
+their disks at once.
+"""
 
 from __future__ import annotations
 

@@ -33,7 +33,9 @@ def tuned(config: Config = DEMO, **changes: Any) -> Config:
 
 
 def tries(one: Lone, periods: int) -> list[tuple[int, str]]:
-    """Return the time and address of each reconnect attempt in the given number of periods."""
+    """Run the node, and return the time and target address of each reconnection attempt. `periods`
+    is the number of protocol periods to run.
+    """
     made: list[tuple[int, str]] = []
     for _ in range(periods):
         one.now += SWIM.reconnect_period_us

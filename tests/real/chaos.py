@@ -45,7 +45,9 @@ class Act(Struct, frozen=True):
 
 
 def schedule(random: Random, names: Sequence[NodeId], acts: int) -> list[Act]:
-    """Return repeated rounds of every kind of fault, in random order."""
+    """Return a random fault schedule. It consists of rounds, and each round contains every kind of
+    fault in random order.
+    """
     drawn: list[Act] = []
     while len(drawn) < acts:
         kinds = list(LASTS_S)

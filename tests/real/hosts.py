@@ -39,7 +39,9 @@ def run(*command: str) -> None:
 
 
 class Hosts:
-    """Hosts h1, h2... at 10.99.0.1, 10.99.0.2..., and a bridge from which a test can reach them."""
+    """A virtual network of Linux network namespaces that act as hosts. Host hN has the address
+    10.99.0.N, and a test reaches the hosts through a shared bridge.
+    """
 
     def __init__(self, count: int) -> None:
         self._prefix = f"ml{os.getpid()}"
@@ -94,7 +96,9 @@ class Hosts:
             )
 
     def container(self, host: int, ports: dict[int, int]) -> str:
-        """Create a namespace behind a host, with ports mapped as by `docker run -p`."""
+        """Simulate a container on a host by creating a network namespace. The host forwards `ports`
+        to the container, as `docker run -p` does.
+        """
         outer, inner = self.names[host], f"{self.names[host]}-in"
         self._inner.append(inner)
         run("ip", "netns", "add", inner)
@@ -140,7 +144,9 @@ class Hosts:
         run("ip", "-n", name, "address", "add", f"{address}/24", "dev", "eth0")
 
     def name(self, **hosts: str) -> None:
-        """Set the name resolution on every host, including for programs that start later."""
+        """Make each host name in `hosts` resolve to its given IP address on every test host,
+        including in programs that start later.
+        """
         text = "".join(f"{address} {name}\n" for name, address in hosts.items())
         for namespace in self.names:
             Path("/etc/netns", namespace).mkdir(parents=True, exist_ok=True)

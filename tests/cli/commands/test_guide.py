@@ -31,7 +31,7 @@ def usage_error(capsys: pytest.CaptureFixture[str], *words: str) -> str:
 
 @pytest.fixture
 def installed_manual(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Install a manual in which each page contains its own path."""
+    """Install a fake manual in which the text of each page is that page's file path."""
     names = "README concepts/rooms applications/rooms concepts/quorum reference/status inspect/etcd"
     for name in names.split():
         path = tmp_path / f"{name}.md"

@@ -156,8 +156,8 @@ def test_killed_node_is_an_open_incident_until_the_ring_is_rebuilt(
 
 
 def read(at: str) -> tuple[list[dict[str, Any]], dict[str, dict[str, Any]]]:
-    """Return all reported failures (incidents), and the recovery stages of the first one
-    by name.
+    """Return the reported node failures (incidents), and a dictionary that maps each stage name to
+    that recovery stage of the first incident.
     """
     found = json.loads(run("incidents", at, "--json").stdout)["incidents"]
     return found, {stage["name"]: stage for stage in found[0]["stages"]}

@@ -128,7 +128,9 @@ def test_invalid_arguments_produce_a_one_line_error(words: list[str]) -> None:
 
 @cache
 def interrupt_sweep() -> tuple[int, str, str, str]:
-    """Return the exit status, first line, remaining output and errors of an interrupted sweep."""
+    """Interrupt a simulation of many seeds. Return its exit status, its first line of output, its
+    remaining output and its standard error.
+    """
     words = ("--check", "--seeds", "1..5000", "--faults", "calm", "--nodes", "3", "--for", "2")
     command = [sys.executable, str(ROOT / "masterless.py"), "sim", *words, "--once", "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as it:

@@ -137,8 +137,8 @@ def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
 
 
 def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...]:
-    """Create a slide deck, and return pairs of options with an unwritable output file and a
-    substring of the expected error message.
+    """Create a slide deck, and return test cases. Each case has command-line options that name an
+    unwritable output file, and a substring of the expected error message.
     """
     deck, there = tmp_path / "deck.md", tmp_path / "there.rec"
     deck.write_text(TALK)

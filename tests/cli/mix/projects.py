@@ -37,7 +37,9 @@ end
 
 
 def write_project(folder: Path, on_start: str = "", *, umbrella: bool = False) -> Path:
-    """Write a project that keeps the `:global` name `:leader` registered, and return its folder."""
+    """Write an Elixir project that keeps a process registered as `:leader` in Erlang's `:global`
+    registry. Return the project's folder.
+    """
     application = folder / "apps" / "tiny" if umbrella else folder
     (application / "lib").mkdir(parents=True)
     (folder / "mix.exs").write_text(UMBRELLA)

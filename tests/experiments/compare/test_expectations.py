@@ -20,7 +20,9 @@ from cluster.experiments.compare.simulated import ComparisonJob, simulate_and_ev
 
 
 def held(expectation: Expectation, seeds: range) -> None:
-    """Assert that enough seeds give an architecture's expected result, and print each deviation."""
+    """Simulate each seed, and assert that the architecture behaves as expected in enough of the
+    runs. Print each unexpected result.
+    """
     short: dict[int, list[str]] = {}
     for seed in seeds:
         row = simulate_and_evaluate(make_job_for_expectation(expectation, seed))

@@ -1,4 +1,6 @@
-"""Tests of the result of each architecture under each fault schedule, on one seed."""
+"""Tests of how each cluster architecture behaves under each sequence of injected faults, with one
+random seed.
+"""
 
 from __future__ import annotations
 

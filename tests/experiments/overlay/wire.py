@@ -13,7 +13,9 @@ from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect,
 
 
 class Table:
-    """The partial views of the peers, and a message queue for each sender and receiver."""
+    """A fake network that holds each peer's HyParView neighbour lists, and one message queue for
+    each (sender, receiver) pair.
+    """
 
     def __init__(self, count: int, config: HyParViewConfig, rng: Random) -> None:
         self.rng = rng

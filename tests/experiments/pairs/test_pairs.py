@@ -1,5 +1,5 @@
-"""Tests the stated results of the talk's do/don't pairs. Each pair runs one scenario with a flawed
-design and with a correct design.
+"""Tests that the design comparisons in the presentation give the results that it states. Each
+comparison runs one scenario with a flawed design and with a correct design.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Tests that a quiz room is correct under any interleaving with actors, channels or transactions."""
+"""Tests of three implementations of a quiz, which use actors, channels and transactions. Each must
+be correct under any interleaving of concurrent operations.
+"""
 
 from __future__ import annotations
 
