@@ -33,7 +33,7 @@ async def test_no_write_is_acknowledged_while_the_fixed_master_is_down(
         await show.lab.kill(N1)
         before = show.quiz.acknowledged
         await show.until(lambda: show.quiz.failed + show.quiz.maybe > 60, "sixty failures")
-        # One acknowledgement might already have been in flight.
+        # One write might have succeeded just before the kill, with its response still in flight.
         assert show.quiz.acknowledged - before <= 1
         assert len(show.lab.nodes.running()) == 2
         await show.lab.undo()
@@ -61,7 +61,9 @@ async def test_failover_and_majority_replace_a_dead_master() -> None:
 
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:
-    """Map each surviving node to the master that it follows, or to `gone` if it has no master."""
+    """Map each surviving node to its current master. `gone` is the failed node, and is also the
+    value for a node that has no master.
+    """
     rules = {name: node.rule.master for name, node in show.view.nodes.items() if name != gone}
     return {name: master or gone for name, master in rules.items()}
 

@@ -1,4 +1,4 @@
-"""The manual's procedure for backups, step by step, on real nodes."""
+"""Tests that follow the manual's backup procedure step by step on real nodes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ PROCEDURE = PAGE.partition("## Back up and restore a cluster")[2]
 
 
 class Deployment:
-    """Nodes with fixed addresses that run with `--no-leave` and are stopped with SIGTERM."""
+    """A test cluster whose nodes have fixed addresses. The nodes run with `--no-leave`, so they
+    remain members when SIGTERM stops them.
+    """
 
     def __init__(self, path: Path, architecture: str) -> None:
         self._path = path

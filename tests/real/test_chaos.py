@@ -98,8 +98,8 @@ async def _end(on: Stage, act: Act) -> None:
 
 
 async def _whole(on: Stage, after: str, since: int) -> None:
-    """Wait until the nodes agree on membership, have no hints or transfers, and have reported equal
-    hash trees after `since`.
+    """Wait until the cluster has recovered: the nodes agree on the membership, no hints or
+    transfers are pending, and anti-entropy has found matching Merkle trees after the time `since`.
     """
     await on.until(on.all_alive, f"after {after}: everyone agrees", MENDED_WITHIN_S)
     await on.until(lambda: on.hints() == 0, f"after {after}: hints drain", MENDED_WITHIN_S)
@@ -111,7 +111,9 @@ async def _whole(on: Stage, after: str, since: int) -> None:
 
 
 async def _unequal(on: Stage, since: int) -> list[str]:
-    """Return the pairs of nodes that have not reported equal hash trees after `since`."""
+    """Return the pairs of nodes whose Merkle trees haven't been found to match after the time
+    `since`.
+    """
     found: list[str] = []
     for name, window in on.lab.http_addresses_by_node().items():
         async with HttpApiClient(window) as client:

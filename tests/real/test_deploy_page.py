@@ -49,7 +49,9 @@ def block(start: str, language: str = "sh") -> str:
 
 
 class PageHosts:
-    """Test hosts n1, n2 and so on, which resolve each other's names and have masterless installed."""
+    """A set of test hosts, named n1, n2 and so on. Each host has masterless installed and can
+    resolve the names of the other hosts.
+    """
 
     def __init__(self, hosts: Hosts, path: Path) -> None:
         self.hosts = hosts

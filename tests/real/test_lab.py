@@ -33,7 +33,9 @@ class Rig:
         self.lab = Lab(LabOptions(nodes=2), LabFactEmitter(self.facts.append))
 
     def seen(self, name: NodeId) -> list[str]:
-        """Return a node's process states and faults, in order."""
+        """Return a node's history in order: each state of its process, and each fault that was
+        injected or healed.
+        """
         reported: list[str] = []
         for fact in self.facts:
             payload = fact.payload

@@ -1,4 +1,6 @@
-"""Nodes report which kind of traffic a firewall drops. The rules exist only in the test's own namespaces."""
+"""Tests that nodes report which kind of traffic a firewall drops. The firewall rules exist only in
+the test's own network namespaces.
+"""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ MAJORITY = ("--architecture", "majority", "--founders", "n1,n2,n3")
 
 
 class Voters:
-    """Node processes whose data directories are in one folder."""
+    """A test cluster of real node processes, whose data directories share one parent directory."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

@@ -22,13 +22,17 @@ class Show:
         self.world = world
 
     def say(self, at: str, room: str, message: dict[str, Any], **extra: Any) -> dict[str, Any]:
-        """Make a call that must succeed, and return its reply."""
+        """Send a message to a room through the node `at`, check that it succeeds, and return the
+        reply.
+        """
         response = self.world.call(at, request(room, message, **extra), 8)
         assert isinstance(response, RoomResponse), response
         return json.loads(response.reply)
 
     def refused(self, at: str, room: str, message: dict[str, Any], **extra: Any) -> Refusal:
-        """Make a call that must be rejected, and return the rejection."""
+        """Send a message to a room through the node `at`, check that it is rejected, and return the
+        error.
+        """
         response = self.world.call(at, request(room, message, **extra), 8)
         assert isinstance(response, Refusal), response
         return response
@@ -73,8 +77,8 @@ class Show:
         return self.processes(room)[0][1].token
 
     def home(self, room: str, at: str = "") -> NodeId | None:
-        """Return the node that should host the room, according to the node `at` or any
-        live node.
+        """Return the node that should host the room. `at` names the node to query; by default, any
+        live node is queried.
         """
         node = self.world.node(at) if at else self.world.live()[0]
         return node.rooms.homes.assigned_node(room)

@@ -1,4 +1,6 @@
-"""Faulty user-defined rooms in the simulator: limits, quarantine, and jobs that complete late."""
+"""Tests of buggy user-defined actors (rooms) in the simulator: resource limits, quarantine after
+repeated failures, and callbacks that finish late.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,9 @@ class UnprintableRejectionError(UnknownMessageError, UnprintableError):
 
 
 class Scripted(JsonRoom):
-    """A room that counts its calls, and executes Python code from its messages and its state."""
+    """A test actor (room) that counts the calls that it receives. Its callbacks execute Python
+    snippets, which the test supplies in a message or in the room's state.
+    """
 
     name = "scripted"
 

@@ -1,4 +1,6 @@
-"""Tests of rooms that are interrupted by a pause, a crash or a move."""
+"""Tests of stateful actors (rooms) that are interrupted by a paused node, a crash, or a migration
+to another node.
+"""
 
 from __future__ import annotations
 

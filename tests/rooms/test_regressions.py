@@ -172,8 +172,8 @@ def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None
 
 
 def bring(show: Show, room: str, token: Token, player: str) -> None:
-    """Deliver the state of another instance of the room to the room's assigned node, as hinted
-    handoff would.
+    """Simulate a second instance of the room: deliver its conflicting state to the node that hosts
+    the room, as hinted handoff would.
     """
     node = show.world.node(show.runner(room))
     state = encode_quiz(

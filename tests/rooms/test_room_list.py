@@ -1,4 +1,6 @@
-"""Tests that a room list is complete unless it reports an unreachable node."""
+"""Tests that listing the cluster's rooms either returns every room or reports that a node was
+unreachable.
+"""
 
 from __future__ import annotations
 

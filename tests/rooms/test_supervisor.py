@@ -89,7 +89,9 @@ def test_supervisor_with_zero_restarts_gives_up_immediately() -> None:
 
 
 def otp(times: list[int], intensity: int, period: int) -> list[bool]:
-    """Return which crashes exceed the restart intensity under OTP's rules."""
+    """Return, for each crash time, whether an Erlang/OTP supervisor would give up. It gives up when
+    the number of crashes within `period` exceeds `intensity`.
+    """
     past: list[int] = []
     ended: list[bool] = []
     for now in times:

@@ -1,4 +1,6 @@
-"""Breaks TCP connections on loopback at an exact point, on an event loop that records escaped exceptions."""
+"""Helpers that break a loopback TCP connection at a chosen moment, and record any exception that
+reaches the event loop unhandled.
+"""
 
 from __future__ import annotations
 
@@ -64,14 +66,16 @@ async def turns(count: int) -> None:
 
 
 class Relay:
-    """Forwards one connection to `target`. It moves bytes only in `step`, so a test controls the timing."""
+    """A TCP proxy that forwards one connection to `target`. It forwards bytes only when the test
+    calls `step`, so the test controls the timing.
+    """
 
     def __init__(self, target: Address) -> None:
         self._listener = addresses.bind_listener("127.0.0.1:0")
         self.address = addresses.bound_address(self._listener)
         self._target = target
         self.ends: list[socket.socket] = []
-        """The sockets to the dialling side and to the accepting side, once the connection exists."""
+        """The proxy's sockets to the client and to the server. Empty until a client connects."""
 
     def step(self, bytes_max: int) -> None:
         """Accept the connection, or forward up to `bytes_max` bytes in each direction."""

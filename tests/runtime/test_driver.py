@@ -62,7 +62,9 @@ Script = Callable[[Input, int], list[Effect]]
 
 
 class ScriptedMachine:
-    """A state machine that records its inputs and returns scripted effects."""
+    """A fake node state machine that records its inputs, and returns the I/O requests that the test
+    has specified.
+    """
 
     def __init__(self, script: Script) -> None:
         self.inputs: list[Input] = []

@@ -17,7 +17,9 @@ def fact(seq: int) -> Fact:
 
 
 class FakeNode:
-    """A fake node that emits numbered events. A snapshot has the number of the latest event."""
+    """A fake node that emits events with sequence numbers. Its state snapshot carries the sequence
+    number of the latest event.
+    """
 
     def __init__(self, facts_max: int) -> None:
         self.name = N1

@@ -1,4 +1,6 @@
-"""Tests of topic subscribers: delivery order, bounded queues and missed counts."""
+"""Tests of pub/sub subscribers: delivery order, bounded queues, and reporting the number of dropped
+messages.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ def item(number: int, topic: str = "news", size: int = 1) -> BroadcastItem:
 
 
 class Subscribers:
-    """A node's topic subscribers, with a record of how many remained after each unsubscribe."""
+    """A test wrapper around a node's pub/sub subscribers. It records the number of remaining
+    subscribers after each unsubscribe.
+    """
 
     def __init__(self, **bounds: int) -> None:
         self.reported: list[tuple[str, int]] = []

@@ -58,7 +58,9 @@ def node(path: Path, *more: str) -> Generator[tuple[subprocess.Popen[bytes], dic
 def start_failure(
     options: NodeOptions, status: int, capsys: pytest.CaptureFixture[str]
 ) -> NodeFailure:
-    """Start a node that must exit with this status and one line on standard error."""
+    """Start a node, check that it exits with `status` and prints one line to standard error, and
+    return the failure.
+    """
     assert run_node(options, json_errors=True) == status
     output = capsys.readouterr()
     failure = NodeFailure(**json.loads(output.out))

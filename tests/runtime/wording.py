@@ -20,7 +20,9 @@ def error_text(error_type: type[Exception], function: Callable[..., object], *ar
 
 
 def assert_wording(golden: Path, messages: Iterable[str], directory: Path) -> None:
-    """Compare the distinct messages with the file, in which DIR stands for the temporary directory."""
+    """Check that the messages, without duplicates, match the golden file. That file has the
+    placeholder DIR instead of the path of `directory`.
+    """
     lines = list(dict.fromkeys(text.strip().replace(str(directory), "DIR") for text in messages))
     if os.environ.get("UPDATE_GOLDEN"):
         golden.write_text("".join(f"{line}\n" for line in lines))

@@ -43,8 +43,9 @@ def test_delivered_hint_is_eventually_deleted_after_a_full_disk() -> None:
 
 
 def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
-    # From `sim --faults disks --seed 12`: the first fallback node rejects the write before a
-    # version exists. The next one must not acknowledge an empty record.
+    # Found by `sim --faults disks --seed 12`. The first fallback node has no space for hints, so it
+    # rejects the write before the value is assigned a version. The next fallback node must not
+    # acknowledge a record that has no value.
     config = replace(DEMO, data=replace(DEMO.data, hints_max=1))
     world = World(1, config)
     for index in range(1, 6):
@@ -188,15 +189,16 @@ def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [450, 486])
 def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
-    # Two replicas have the write. One doesn't respond, and the other returns just before the read
-    # completes.
+    # Two replicas have the write. One doesn't respond, and the other becomes reachable again just
+    # before the read completes.
     result = run_trial(options_from_seed(seed, "hangs", 30 * SECOND))
     assert result.broken is None, result.broken.message
 
 
 def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
-    # From `sim --faults lost --seed 22`: the node dies right after its first start, on an empty
-    # disk, and accepts messages only from the cluster of its seeds.
+    # Found by `sim --faults lost --seed 22`. A new node dies before it has learned its cluster's
+    # ID, so it accepts messages only from the cluster of its seed nodes. It must still learn that
+    # it was removed.
     result = run_trial(options_from_seed(22, "lost", 12 * SECOND, rooms=0))
     assert result.broken is None, result.broken.message
 

@@ -60,7 +60,7 @@ def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
     found = {v: [accusations(stress, lifeguard(v), seed) for seed in (1, 2)] for v in tried}
     wrong = {variant: sum(run.all for run in runs) for variant, runs in found.items()}
     believed = {variant: sum(run.healthy for run in runs) for variant, runs in found.items()}
-    # Check the false positives of all observers, and then those of healthy observers.
+    # Check the number of false failure reports: first from all nodes, then from healthy nodes only.
     for count in (wrong, believed):
         assert count["SWIM"] >= 100, count
         assert count["Lifeguard"] * 50 <= count["SWIM"], count

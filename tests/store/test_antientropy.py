@@ -156,7 +156,8 @@ def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World)
     world.run(2 * PERIOD)
     sent = bodies(world, before)
     roots = [b for b in sent if isinstance(b, TreeRoots)]
-    assert 10 <= len(roots) <= 25  # Five nodes form ten pairs, which each compare about twice.
+    # Five nodes form ten pairs, and each pair compares its Merkle trees about twice.
+    assert 10 <= len(roots) <= 25
     answers = [b for b in sent if isinstance(b, TreeLeaves)]
     assert len(answers) == len(roots)
     assert not any(answer.differing for answer in answers)

@@ -1,4 +1,6 @@
-"""Hints keep their age and their order across a restart, with simulated and with LMDB storage."""
+"""Tests that stored hints (hinted handoff) keep their age and order across a restart, on both
+simulated and LMDB storage.
+"""
 
 from __future__ import annotations
 

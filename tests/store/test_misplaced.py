@@ -1,4 +1,6 @@
-"""Tests that replicas misplaced by a ring change reach their owners before they are dropped."""
+"""Tests that a node that no longer owns a record after a ring change sends the record to its new
+owners before deleting it.
+"""
 
 from __future__ import annotations
 
@@ -125,7 +127,7 @@ def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> No
     versions = world.node("n1").replica.read(partition, key)
     world.kill("n2")
     world.run(2)
-    # There is no fallback node, so n1 stores the hint for n2 with its own replica.
+    # No fallback node is available, so n1 stores both its own replica and the hint for n2.
     other = world.node("n3")
     write = ReplicaWrite(7, partition, key, versions, n2)
     packet = Packet("masterless", other.name, other.epoch, 10**6, world.now, False, write)

@@ -509,7 +509,8 @@ def test_node_that_returns_during_a_read_is_still_listed_as_unreachable(
     world.run(split_s)
     keys = [key for i in range(10) if write(world, "n4", key := b"key%d" % i, b"v").outcome == "ok"]
     world.heal()
-    world.cut("n3", "n1")  # Reads keep waiting for n3 while the other replicas return.
+    # Drop the responses of n3, so that reads are still pending when n4 and n5 rejoin.
+    world.cut("n3", "n1")
     reads: list[RequestId] = []
     for _ in range(100):
         reads += [world.ask("n1", GetRequest(key)) for key in keys]

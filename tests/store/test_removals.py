@@ -42,7 +42,9 @@ def value(world: World) -> object:
 
 
 def apply_without(world: World, update: Update, *stale: str) -> None:
-    """Apply an update, and then restore the earlier records of the stale replicas."""
+    """Apply an update, and then roll it back on the nodes named in `stale`, as if they had missed
+    it.
+    """
     before = {name: host.disk.record(PARTITION, KEY) for name, host in world.hosts.items()}
     apply(world, next(name for name in world.owners(KEY) if name not in stale), update)
     world.run(0.02)

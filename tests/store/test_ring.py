@@ -45,7 +45,8 @@ def test_any_member_set_is_balanced_and_one_departure_moves_little(
         gone = members[len(members) // 2]
         rest = tuple(m for m in members if m != gone)
         after = build_ring(rest, 1024, 3, SLACK)
-        # Only the departed node's replicas move, plus a few because of the load cap.
+        # Only the departed node's replicas move, plus a few more that keep each node below its
+        # maximum number of replicas.
         assert moved(ring.owners, after.owners) <= 1.20 * max(ring.replica_counts()[gone], mean)
 
 
@@ -84,7 +85,9 @@ def test_partition_is_a_contiguous_hash_range(key: bytes) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("steps", [120, pytest.param(1_000, marks=pytest.mark.slow)])
 def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> None:
-    """With 3 to 20 nodes and 1,024 partitions, each node's load and the mean movement are bounded."""
+    """With 3 to 20 nodes and 1,024 partitions, no node owns far more replicas than average, and a
+    join or leave moves close to the minimum number of replicas on average.
+    """
     seed = 1
     print(f"seed {seed}")
     rng = Random(seed)

@@ -21,7 +21,9 @@ SLOW = replace(
     ring=replace(DEMO.ring, partitions=16),
     data=replace(DEMO.data, transfer_page_bytes=1_000, transfer_bytes_per_s=100_000),
 )
-"""A config with small pages and low bandwidth, so that the ring changes during transfers."""
+"""A config that slows partition transfers with small batches and low bandwidth, so that the ring
+changes while they run.
+"""
 
 
 class Churn:
@@ -71,7 +73,9 @@ class Churn:
         self.acked = sorted(set(self.acked))
 
     def read(self, count: int) -> None:
-        """Count the reads that miss an acknowledged write."""
+        """Read up to `count` random keys whose writes were acknowledged, and add the number of
+        stale reads to `self.stale`.
+        """
         for key in self.rng.sample(self.acked, min(count, len(self.acked))):
             if not self.sees(self.rng.choice(self.present()), key):
                 self.stale += 1

@@ -25,7 +25,9 @@ VALUE = b"v" * 400
 
 
 def slow(bytes_per_s: int = 40_000, **data: int) -> Config:
-    """Return a config with small pages and low bandwidth, so that a test can interrupt a transfer."""
+    """Return a config that slows partition transfers with small batches and low bandwidth, so that
+    a test can interrupt them.
+    """
     few = replace(DEMO.ring, partitions=4)
     small = replace(DEMO.data, transfer_page_bytes=4_000, transfer_bytes_per_s=bytes_per_s, **data)
     return replace(DEMO, ring=few, data=small)
@@ -100,7 +102,7 @@ def test_transfer_resumes_after_the_last_durable_key_when_the_source_fails() -> 
     assert any(s.source == source for s in resumed)
     fetched = sum(len(p.records) for p in pages_to(world, "n3"))
     finished = sum(t.keys for t in world.told(TransferFinished, by="n3"))
-    # Only the pages that were in flight are fetched twice.
+    # Only the batches of records that were in flight when the source failed are fetched twice.
     assert fetched <= finished + DEMO.data.transfers_parallel * 11
     assert given > 20
 
@@ -124,7 +126,9 @@ def test_transfer_resumes_when_the_new_owner_restarts() -> None:
 
 
 def own_keys(world: World, name: str) -> list[tuple[int, bytes]]:
-    """Return the keys that other nodes store in the partitions that a node owns."""
+    """Return the (partition, key) pairs that the given node should have, according to the records
+    on the other nodes.
+    """
     owned = set(world.node(name).placement.owned_partitions())
     disks = [h.disk for h in world.hosts.values() if h.name != name]
     return sorted(

@@ -100,7 +100,9 @@ class Books:
         return [s for (flow, _), s in node.flows.stages.items() if flow == "quiz"]
 
     def kill(self, name: str) -> None:
-        """Kill a node and keep its counters. The items in its stages are lost."""
+        """Save a node's item counts, and then kill the node. The items that are queued in its
+        pipeline stages are lost.
+        """
         self._dead += self._of(self._here(name))
         self._dead["died with"] += self._dead.pop("queued", 0)
         self._world.kill(name)
@@ -120,7 +122,9 @@ class Books:
 
     @staticmethod
     def missing(counters: Counter[str]) -> int:
-        """Return the number of items that are not delivered, rejected, waiting or queued."""
+        """Return the number of items that entered the pipeline but are unaccounted for: neither
+        delivered, rejected, waiting nor queued.
+        """
         known = ("delivered", "refused", "waiting", "queued")
         return counters["arrived"] - sum(counters[what] for what in known)
 

@@ -77,7 +77,8 @@ def test_explicit_links_with_cycles_are_flooded_without_duplicate_delivery() -> 
     publish(world, "n1", "round")
     world.until(lambda: all_have(world, 1), 0.2, "everywhere")
     world.run(0.1)
-    # n3 receives the message from one neighbour and forwards it to the other, which adds a send.
+    # Four sends cover the four links. The fifth occurs because n3 forwards the message to a
+    # neighbour that already has it.
     assert carried(world) == 5
     assert all(seen(world, name) == ["round"] for name in ring)
 
@@ -206,7 +207,9 @@ def test_new_member_does_not_report_earlier_messages_as_missed() -> None:
 
 @given(st.randoms(use_true_random=False), st.integers(1, 40))
 def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: int) -> None:
-    """Two logs converge after one digest exchange in each direction, in any arrival order."""
+    """Two nodes' message logs become equal after each node sends the other a digest, regardless of
+    the order in which the messages arrived.
+    """
     items = [
         BroadcastItem("t", NodeId(rng.choice("ab")), 1, number, b"")
         for number in range(1, count + 1)

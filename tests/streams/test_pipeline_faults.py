@@ -112,7 +112,8 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
             case "ask":
                 inlet.requested += number
                 ask()
-                outlet.try_apply_demand(last, life)  # A delayed demand message has no effect.
+                # A delayed, outdated request for more items has no effect.
+                outlet.try_apply_demand(last, life)
             case "make":
                 count = min(number, outlet.remaining_demand)
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]

@@ -122,7 +122,7 @@ def test_message_carries_its_hop_count() -> None:
     publish(world, "n3", "hello")
     world.run(1)
     hops = {name: given(world, name)[0].item.hops for name in sorted(world.hosts)}
-    # A tree with one branch is a chain, so the hop count grows by one per link.
+    # With a fan-out of 1, the broadcast tree is a chain, so each node adds one hop.
     assert hops[NodeId("n3")] == 0
     assert sorted(hops.values()) in [sorted([*range(k + 1), *range(1, 7 - k)]) for k in range(7)]
 

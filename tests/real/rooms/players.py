@@ -95,7 +95,7 @@ class Players:
         return loop.time() - began
 
     def play(self, actors: int) -> None:
-        """Run the clients until `stop` is called."""
+        """Start the given number of clients, which submit quiz answers until `stop` is called."""
         self._stop = False
         loop = asyncio.get_running_loop()
         shares = [self.rooms[i::actors] for i in range(actors)]
@@ -139,7 +139,7 @@ class Players:
                 await asyncio.sleep(0)
 
     async def lost(self) -> list[str]:
-        """Return the acknowledged answers that are missing or counted more than once."""
+        """Describe the quiz answers that were acknowledged, but then lost or counted twice."""
         gate = asyncio.Semaphore(OPENING)
         wrong: list[str] = []
 

@@ -17,7 +17,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real"
 
 @asynccontextmanager
 async def show(rooms: int) -> AsyncGenerator[tuple[Stage, Players]]:
-    """Start five nodes, create `rooms` quiz rooms, and run eight clients that submit answers."""
+    """Start five nodes, create the given number of quiz rooms, and run eight clients that submit
+    quiz answers.
+    """
     async with stage(5, answers_per_s=20) as on:
         players = Players(on.lab.addresses, on.lab.cluster, seed=7)
         await players.open(rooms)

@@ -26,7 +26,9 @@ WITHIN_S = 30.0
 
 
 class Hall:
-    """The subscribers on all nodes, and the message counts that the nodes report."""
+    """A test harness that holds the pub/sub subscribers of all nodes, and collects the message
+    counts that the nodes report.
+    """
 
     def __init__(self) -> None:
         self.frames: list[tuple[NodeId, dict[str, object]]] = []
@@ -37,7 +39,7 @@ class Hall:
         self.subscribers: dict[NodeId, int] = {}
 
     def forget(self) -> None:
-        """Reset the counts."""
+        """Reset the collected message counts."""
         self.frames.clear()
         self.ways.clear()
         self.sent.clear()

@@ -1,4 +1,6 @@
-"""Transports on real sockets that record their events, for tests."""
+"""Test helpers that run the node-to-node transport on real sockets, and record its packets and
+connection events.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,9 @@ class Exchange:
         self.lost: list[tuple[Address, LossReason]] = []
         self.client_streams: list[FramedStream] = []
         self.reader: FrameReader | None = None
-        """Handler for client connections. None means that the client limit is reached."""
+        """The handler for client connections. None simulates a node that has reached its maximum
+        number of clients.
+        """
         self.faults = TransportFaults(Random(1))
         greeting = Hello(address, answers=True, compound=compound)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)

@@ -50,8 +50,8 @@ def keyring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
 
 
 class FakeNode:
-    """A fake node that responds to each request immediately. If `at_once` is false, the
-    requests wait until a client abandons one of them.
+    """A fake node that responds to each request immediately. If `at_once` is false, it holds back
+    all responses until a client cancels a request.
     """
 
     def __init__(self, *, at_once: bool = True) -> None:
@@ -91,8 +91,8 @@ def serve_clients(node: Exchange, sink: FakeNode) -> None:
 async def break_after(
     relay: Relay, steps: int, chunk_bytes: int, how: Break, is_complete: Callable[[], bool]
 ) -> bool:
-    """Break both sides of the relayed connection after `steps` steps. Return whether the request
-    and its response were delivered.
+    """Let the TCP proxy forward data for the given number of steps, and then break its connections
+    to both sides. Return whether the request and its response were delivered.
     """
     assert steps < STEPS_MAX
     with closing(relay):

@@ -122,7 +122,9 @@ def test_reflected_datagram_is_rejected(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, seed: int) -> None:
-    """The network delivers any earlier datagram to any node, from any source, and nodes restart."""
+    """The test replays captured datagrams to random nodes with arbitrary source addresses, and
+    restarts nodes in between.
+    """
     rng, secrets = Random(seed), ring(tmp_path / "s", OLD)
     sent: list[bytes] = []
     accepted: list[bytes] = []

@@ -244,7 +244,9 @@ async def test_message_to_an_invalid_address_is_dropped() -> None:
 
 
 async def test_peer_dialled_at_a_different_address_has_one_link() -> None:
-    """The dialled address differs from the advertised one behind a load balancer or NAT."""
+    """Behind a load balancer or NAT, a node connects to a peer at an address other than the one
+    that the peer advertises.
+    """
     async with exchanges("n1", "n2") as (a, b):
         known = Address("192.0.2.7:7400")
         b.links.change_advertised_address(known)
@@ -290,7 +292,7 @@ def test_both_ports_have_the_same_number() -> None:
 
 @pytest.fixture
 def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten the response deadlines to hundredths of a second."""
+    """Shorten the keep-alive interval to 20 ms and the response timeout to 200 ms."""
     monkeypatch.setattr("cluster.runtime.network.monitor.KEEPALIVE_INTERVAL_S", 0.02)
     monkeypatch.setattr("cluster.runtime.network.monitor.RESPONSE_TIMEOUT_US", 200_000)
 
@@ -360,7 +362,7 @@ async def test_datagram_from_the_peer_restarts_a_hung_connection_attempt(
     async with exchanges("n1", "n2") as (a, b):
         a.faults.apply(TransportFault("cut", (b.name,)))
         a.send(b, 1)
-        await asyncio.sleep(0.01)  # The attempt hangs as if its first packet was dropped.
+        await asyncio.sleep(0.01)  # The connection attempt hangs, as if its SYN was dropped.
         a.faults.apply(TransportFault("heal"))
         b.send_datagram(a, 7)
         await soon(lambda: b.numbers == [1])

@@ -1,4 +1,6 @@
-"""Tests that blocked TCP, blocked UDP or a small MTU is reported only if other traffic passes."""
+"""Tests that a node diagnoses blocked TCP, blocked UDP or a small MTU only if it can still reach
+the peer with other kinds of traffic.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
 
 
 def replay(events: str) -> list[str]:
-    """Apply one event per second to a probed peer, and return the kinds of the reported problems."""
+    """Feed space-separated network events for one peer to a `ReachabilityDetector`, one per
+    simulated second. Return the kinds of problems that it detects.
+    """
     paths = ReachabilityDetector()
     paths.record_probe_sent(PEER, ADDRESS)
     now = SECOND

@@ -37,7 +37,9 @@ def put(key: bytes, value: bytes = b"v", partition: int = 3) -> PutRecord:
 
 
 class Disk:
-    """A wrapper of the LMDB store that records the results that the store reports."""
+    """A test wrapper around the LMDB store that records which writes were persisted and which
+    failed.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -122,7 +124,8 @@ async def test_commit_after_a_large_batch_is_delayed_to_gather_more_writes(disk:
     assert disk.persisted == [1, 5]
     commit()
     await soon(lambda: disk.persisted == [1, 5, 8])
-    await disk.write(9)  # A batch of three writes is too small to delay the next commit.
+    # The store delays a commit only after a large batch, and the last batch had just three writes.
+    await disk.write(9)
     assert len(waiting) == 1
 
 

@@ -26,8 +26,8 @@ from tui.view.model import ClusterView
 
 @cache
 def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
-    """Return the cluster views before and after killing a node that is outside the sample of
-    reporting nodes, and that node's name.
+    """Kill a node in a simulation so large that only some nodes report detailed events. The killed
+    node isn't one of them. Return the cluster state before and after the kill, and the node's name.
     """
     session = WatchSession(Setup(3, 120, rooms=0))
     facts: list[Fact] = play(session, START + 5 * SECOND)

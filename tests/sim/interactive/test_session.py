@@ -1,4 +1,6 @@
-"""Tests that an interactive simulation depends only on its setup and commands, not on step sizes."""
+"""Tests that the result of an interactive simulation depends only on its setup and commands, and
+not on how far each call advances the clock.
+"""
 
 from __future__ import annotations
 

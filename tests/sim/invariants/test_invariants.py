@@ -387,7 +387,7 @@ def test_missing_or_unclosed_incident_is_detected() -> None:
     finds("detection", lambda: invariant.check_crash_detected("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
-    # The kill is only reported, so the node keeps running and is never detected as dead.
+    # The test emits a kill event without killing n3, so the other nodes never declare n3 dead.
     made.run(made.now + 2 * SECOND)
     finds("detection", lambda: invariant.check_crash_detected("n3", killed_at, SECOND))
 

@@ -1,4 +1,6 @@
-"""Tests that the counter and set invariant detects violations and accepts valid histories."""
+"""Tests that the checker for CRDT counters and sets detects wrong values and accepts valid
+histories.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,9 @@ class Story:
     def did(
         self, kind: OperationKind, *, amount: int = 1, value: str = "", after: Context | None = None
     ) -> KeyOperation:
-        """Record an update that is acknowledged with the given context, or has an unknown outcome."""
+        """Add a CRDT update to the history. If the causal context `after` is given, the update
+        counts as acknowledged. Otherwise, its outcome is unknown.
+        """
         key = COUNTER if kind == "count" else SET
         op = self.history.begin_operation(1, kind, key, 0, amount=amount, value=value)
         op.outcome = "maybe"

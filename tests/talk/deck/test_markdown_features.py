@@ -1,4 +1,6 @@
-"""Tests for highlights, footnotes and links, and for unsupported items, which give warnings."""
+"""Tests of Markdown in slides: highlighted code, footnotes, links, and the warnings about
+unsupported syntax.
+"""
 
 from __future__ import annotations
 

@@ -81,7 +81,7 @@ Read more: [Replication](../../docs/concepts/replication.md)
 
 
 def short_lesson(old: str = "", new: str = "") -> Lesson:
-    """Return the short lesson, with the first occurrence of `old` replaced."""
+    """Parse the test lesson, after replacing the first occurrence of `old` in its text with `new`."""
     assert old in TEXT
     return read_lesson(TEXT.replace(old, new, 1), "short.md")
 
@@ -143,7 +143,7 @@ class Reader:
 
 @asynccontextmanager
 async def tutorial(progress: Path, lesson: Lesson | None = None) -> AsyncGenerator[Reader]:
-    """Open the lesson menu of a tutorial that contains one lesson, by default the short one."""
+    """Start the tutorial app at its menu, which lists only `lesson` (default: `short_lesson()`)."""
     completed = CompletedLessons(progress)
     app = TutorialApp(
         [lesson or short_lesson()], None, lambda: SlowBackend(1), completed, AppearanceOptions()

@@ -71,7 +71,7 @@ async def looking(session: ClientSession, base: str) -> AsyncGenerator[Onlooker]
 
 
 class Onlooker:
-    """A viewer of the audience page that doesn't need a browser."""
+    """A WebSocket client that receives the slides in the same way as an audience member's browser."""
 
     def __init__(self, line: ClientWebSocketResponse) -> None:
         self.line = line

@@ -120,7 +120,9 @@ class Hand:
 
 
 class PresentedTalk:
-    """A running talk in virtual time, whose wall clock follows the cluster's clock."""
+    """A test harness that runs a slide deck on a simulated cluster. Its fake wall clock advances
+    with the simulated time.
+    """
 
     def __init__(self, pace: TalkTimings = UNKNOWN, deck: Deck | None = None) -> None:
         self.backend = SimulatedBackend(7)
@@ -179,7 +181,7 @@ async def presented(
 
 @asynccontextmanager
 async def served(host: str = "127.0.0.1") -> AsyncGenerator[tuple[PresenterViewServer, Hand]]:
-    """Serve the presenter's view of the small talk in real time."""
+    """Run the test deck from `small()` in real time, and serve its presenter view over HTTP."""
     performance = RunningTalk(small(), RealTimeSimBackend(SimulatedBackend(7)))
     hand = Hand(performance)
     notes = PresenterViewServer(performance, hand)

@@ -135,7 +135,8 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     assert "n3" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
     for screen, digit in TAB_DIGITS.items():
         await page.press(digit)
-        await asyncio.sleep(0.2)  # An exception while drawing the screen would stop the app.
+        # Give the app time to draw the tab, so that a rendering error would crash it now.
+        await asyncio.sleep(0.2)
         if screen == "plots":
             await wait_for(
                 page, f"/Latency/.test({SCREEN}) && /[\\u2801-\\u28ff]{{5}}/.test({SCREEN})"

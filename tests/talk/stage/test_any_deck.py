@@ -88,7 +88,7 @@ INPUTS = st.lists(
 
 
 def presses(deck: Deck) -> int:
-    """Return an upper bound on the key presses that the deck needs."""
+    """Return an upper bound on the number of key presses needed to reach the end of the deck."""
     return sum(2 + s.steps + sum(4 + 3 * len(cue.steps) for cue in s.cues) for s in deck.slides)
 
 

@@ -17,7 +17,9 @@ THREE = ClusterSpec(nodes=3, answers_per_s=0)
 
 
 class Gated(SimulatedBackend):
-    """A simulated backend whose clusters and actions block until the test releases them."""
+    """A simulated backend that blocks each cluster start and each action until the test sets the
+    event `open`.
+    """
 
     def __init__(self) -> None:
         super().__init__(1)

@@ -37,7 +37,7 @@ def _path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class Lame(SimulatedBackend):
-    """A backend on which actions have no effect."""
+    """A simulated cluster that ignores a slide's scripted actions, such as killing a node."""
 
     async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         return ActionResult(f"did not really {act.verb}")
