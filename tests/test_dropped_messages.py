@@ -1,4 +1,6 @@
-"""A dropped message is classified by its code, and by its text only if it has no code."""
+"""Tests that the report of a dropped message is classified by its reason code, or by its text if it
+has no reason code.
+"""
 
 from __future__ import annotations
 

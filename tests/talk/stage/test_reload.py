@@ -1,4 +1,4 @@
-"""Tests of reloading a deck that is saved during the talk."""
+"""Tests that a slide deck is reloaded when its file changes during the talk."""
 
 from __future__ import annotations
 

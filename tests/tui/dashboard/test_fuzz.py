@@ -34,7 +34,7 @@ ACTS = {
     230: ManualFault("pause", "n1"),
     250: ManualFault("pause", "n1"),
 }
-"""The faults to inject, by time in tenths of a second."""
+"""The faults to inject, keyed by injection time in tenths of a second."""
 WHOLE = 280
 STARTS_WITHIN = 300
 """Time allowed for the simulator to start, in tenths of a second."""

@@ -17,7 +17,9 @@ Step = tuple[ClusterView, ClusterView]
 
 @pytest.fixture(scope="module")
 def steps() -> list[Step]:
-    """Pairs of successive views while n4 is killed and restarted."""
+    """Return (before, after) pairs of cluster states from a run in which node n4 is killed and
+    restarted.
+    """
     before, after = simulate(5_000)
     views = [fold(ClusterView(), before)]
     for start in range(0, len(after), 25):

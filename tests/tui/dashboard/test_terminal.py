@@ -73,7 +73,9 @@ class Terminal:
         self._tmux("resize-window", "-x", str(width), "-y", str(height))
 
     def see(self, what: str, *, line: int | None = None, within: float = 60.0) -> str:
-        """Poll until a text is on the screen, or on one line of it."""
+        """Wait until the text `what` appears on the screen. If `line` is given, search only that
+        line.
+        """
         deadline = time.monotonic() + within
         while True:
             text = self.text()

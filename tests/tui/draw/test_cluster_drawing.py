@@ -1,4 +1,4 @@
-"""The geometry of the cluster picture: nothing overlaps, and nothing important is left out."""
+"""Tests that the nodes and labels of the cluster diagram are drawn without overlapping."""
 
 from __future__ import annotations
 

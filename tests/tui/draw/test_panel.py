@@ -1,4 +1,4 @@
-"""Panels keep their borders intact and never clip a label."""
+"""Tests that a dashboard panel draws its border intact and never clips a label."""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""Wide and combining characters take the cells that a terminal gives them."""
+"""Tests that wide and combining characters occupy the same number of columns in a frame as in a
+terminal.
+"""
 
 from __future__ import annotations
 

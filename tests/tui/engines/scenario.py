@@ -65,8 +65,7 @@ class Observation(NamedTuple):
     @property
     def text(self) -> str:
         """The text of the health summary and of all reported problems. Tests search it for names,
-        numbers and
-        commands.
+        numbers and commands.
         """
         return "\n".join((self.status.verdict, *(reason.text for reason in self.status.reasons)))
 
@@ -102,7 +101,7 @@ class Observation(NamedTuple):
 
 @dataclass
 class Session:
-    """The servers and patches that one run of a scenario uses."""
+    """The context of one scenario run, which holds its mock servers and monkeypatches."""
 
     patch: pytest.MonkeyPatch
     cleanup: AsyncExitStack

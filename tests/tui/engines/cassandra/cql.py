@@ -19,7 +19,9 @@ ONE, QUORUM, ALL = 1, 4, 5
 SUPERUSER = Credentials("cassandra", "cassandra")
 MONITOR = Credentials("monitor", "secret")
 APP = Credentials("app", "app")
-"""The role for reads and writes. The superuser can't log in while half of the nodes are down."""
+"""Credentials for the tests' reads and writes. The superuser isn't used, because it can't log in
+while half of the nodes are down.
+"""
 
 
 async def execute(
@@ -68,7 +70,9 @@ async def read_tables(servers: Servers, numbers: Iterable[int]) -> dict[str, Any
 
 
 async def create_schema(servers: Servers) -> None:
-    """Create the role with the documented permissions, and the keyspace `shop`."""
+    """Create the Cassandra role that the adapter logs in with, and the test keyspace `shop`. The
+    role has the permissions that the documentation lists.
+    """
     topology = "{'class': 'NetworkTopologyStrategy', 'dc1': 3}"
     views = [table for table in TABLES.values() if table.startswith("system_views.")]
     await execute(

@@ -37,7 +37,9 @@ from standard Murmur3.
 
 
 class Drill:
-    """Injects faults into a cluster with the keyspace `shop`, and remembers acknowledged writes."""
+    """A test driver that injects faults into a real cluster. It records the acknowledged writes to
+    the keyspace `shop`, so that it can detect data loss.
+    """
 
     def __init__(self, servers: Servers) -> None:
         self.servers = servers
@@ -80,7 +82,9 @@ class Drill:
         assert self.written <= {key for (key,) in rows}
 
     async def check_access(self) -> None:
-        """Check TLS, and that a wrong password and a missing user are reported."""
+        """Check that the adapter connects over TLS, and that it reports a wrong password and a
+        missing user.
+        """
         secure = self.address.replace("cassandra:", "cassandras:", 1)
         async with watching(f"{secure}&cacert={self.servers.certificate}") as watcher:
             await self.verify(watcher)
@@ -164,7 +168,9 @@ class Drill:
             await self.verify(watcher)
 
     async def _compare_unavailable(self, watcher: Watcher, down: set[str]) -> None:
-        """Check that QUORUM fails for exactly the keys that the ring predicts."""
+        """Check that QUORUM queries fail for exactly those keys that have too few live replicas
+        according to the adapter's token ring.
+        """
         layout = next(r.layout for r in watcher.view.observed.rings if "shop" in r.names)
         for key in KEYS[:20]:
             owners = {*owners_of(layout, range_index_at(layout, cassandra_token(key.encode())))}
@@ -196,7 +202,9 @@ class Drill:
             await self.verify(watcher)
 
     async def replace(self) -> None:
-        """Lose a node permanently, while another node has hinted handoff disabled."""
+        """Kill a node and replace it with a new node, while another node has hinted handoff
+        disabled.
+        """
         servers = self.servers
         async with watching(self.address) as watcher:
             await self.verify(watcher)
@@ -227,7 +235,7 @@ class Drill:
 
 
 def _marks_down(watcher: Watcher, subject: int, *observers: int) -> bool:
-    """Return whether the failure detectors of some nodes have marked another node as down."""
+    """Return whether the nodes in `observers` have marked the node `subject` as down."""
     nodes = (watcher.view.nodes[NodeId(host(number))] for number in observers)
     return all(node.beliefs[NodeId(host(subject))].state is MemberState.DEAD for node in nodes)
 

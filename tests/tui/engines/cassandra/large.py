@@ -16,7 +16,9 @@ from tests.tui.engines.redis.servers import free_port
 
 
 class LargeCluster:
-    """A healthy cluster in three racks, with the keyspace `shop` and three replicas."""
+    """A mock of a healthy cluster with three racks. Its keyspace `shop` has a replication factor of
+    3.
+    """
 
     def __init__(self, size: int, token_count: int) -> None:
         self.port = self.announced_port = free_port()
@@ -35,7 +37,7 @@ class LargeCluster:
         self._server: asyncio.Server | None = None
 
     async def start(self, *closed: str, tls: ssl.SSLContext | None = None) -> None:
-        """Accept clients on all hosts except `closed`."""
+        """Start listening for clients on every host that is not listed in `closed`."""
         hosts = [host for host in self.hosts if host not in closed]
         self._server = await asyncio.start_server(self._serve, hosts, self.port, ssl=tls)
 

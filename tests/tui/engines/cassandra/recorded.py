@@ -107,7 +107,9 @@ class Recorded:
         self._began = self.at
 
     def stop_heartbeat(self, member: str, *nodes: str) -> None:
-        """Freeze the heartbeat of a member in the gossip state of some nodes."""
+        """Make the given nodes report that the gossip heartbeat of `member` has stopped
+        advancing.
+        """
         for node in nodes:
             tables = self.nodes[node]
             for row in (row for row in tables[GOSSIP] if row["address"] == member):

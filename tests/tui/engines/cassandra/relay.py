@@ -12,7 +12,9 @@ HANDSHAKE_BYTES = 13
 
 
 class Relay:
-    """Forwards connections from each node's broadcast address to its listen address."""
+    """A TCP proxy that forwards connections from each node's broadcast address to its listen
+    address.
+    """
 
     def __init__(self, port: int) -> None:
         self.port = port

@@ -71,7 +71,9 @@ def crash(cluster: Recorded, name: str) -> None:
 
 @scenario()
 async def failure_while_watching(session: Session) -> None:
-    """Node 4 crashes. Much later, node 1 reports it as down, and then the other nodes do."""
+    """Simulate a crash of node 4. After a long delay, node 1 marks it as down, followed by the
+    other nodes.
+    """
     cluster = start(session, "healthy")
     await cluster.look(3)
     crash(cluster, N4)
@@ -91,7 +93,9 @@ async def failure_while_watching(session: Session) -> None:
 
 @scenario()
 async def split_while_watching(session: Session) -> None:
-    """Node 1 is cut off, and no failure detector has noticed yet. Then node 3 crashes."""
+    """Simulate a network partition that isolates node 1 and that no failure detector has noticed
+    yet, followed by a crash of node 3.
+    """
     cluster = start(session, "healthy")
     await cluster.look(3)
     isolate(cluster, N1)
@@ -216,7 +220,9 @@ async def handoff_disabled_during_outage(session: Session) -> None:
 
 @scenario()
 async def joining_node_fails(session: Session) -> None:
-    """The peers send no STATUS_CHANGE event for a node that doesn't accept clients yet."""
+    """Simulate a node that fails while joining. Its peers send no STATUS_CHANGE event, because the
+    node doesn't accept clients yet.
+    """
     cluster = start(session, "joining")
     await cluster.look(5)
     cluster.stop_heartbeat(N8, *cluster.nodes)
@@ -356,7 +362,7 @@ async def pause(session: Session) -> None:
 
 @scenario()
 async def separate_cluster(session: Session) -> None:
-    """Node 4 lists only itself as a seed."""
+    """Simulate node 4 forming a separate cluster, because it lists only itself as a seed."""
     cluster = start(session, "healthy")
     for name, tables in cluster.nodes.items():
         for table, column in (

@@ -32,7 +32,9 @@ def drill(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Drill]:
 
 @pytest.mark.timeout(1_500)
 async def test_real_cluster(drill: Drill) -> None:
-    """All steps are in one test, because starting the nodes takes longer than any step."""
+    """Run all fault scenarios in one test, because starting the cluster takes longer than any
+    scenario.
+    """
     await drill.check_access()
     await drill.check_closed_client_port()
     await drill.check_typed_keys()

@@ -22,7 +22,7 @@ WAIT_S: Final = 150.0
 
 
 def shard_files(shard_map: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return the range and the URL path of each copy in a shard map."""
+    """Return the hash range and the URL path of each shard replica in a shard map."""
     file = shard_map["_id"] + bytes(shard_map["shard_suffix"]).decode()
     return [
         (name, f"/_node/{node}/{quote(f'shards/{name}/{file}', safe='')}")
@@ -50,7 +50,7 @@ class Drill:
         revisions |= {result["id"]: result["rev"] for result in results}
 
     async def holds_everything(self) -> bool:
-        """Return whether each acknowledged revision is stored in three copies."""
+        """Return whether each acknowledged document revision is stored on three replicas."""
         for database, revisions in self._acknowledged.items():
             stored: list[tuple[str, str]] = []
             for _, path in shard_files(await self.cluster.call(C1, "GET", f"{MAPS}/{database}")):

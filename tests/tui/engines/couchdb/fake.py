@@ -27,7 +27,9 @@ Document = dict[str, Any]
 
 
 def shard_map(name: str, by_range: Mapping[str, Sequence[str]], **fields: object) -> Document:
-    """Return the recorded shard map with another name and other ranges."""
+    """Build a shard map document for the database `name` with the owners in `by_range`. A map
+    recorded from real CouchDB is the template.
+    """
     nodes = {node for owners in by_range.values() for node in owners}
     by_node = {
         node: [r for r, owners in by_range.items() if node in owners] for node in sorted(nodes)
@@ -72,7 +74,9 @@ class FakeNode:
 
 
 class FakeCluster:
-    """Four nodes with the database `quiz`, which has eight ranges and three copies."""
+    """A mock cluster of four nodes. Its database `quiz` has eight shards with three
+    replicas each.
+    """
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         self.port, self._tls = free_port(), tls
@@ -128,7 +132,9 @@ class FakeCluster:
                 other.connected.discard(name)
 
     async def replace(self, old: NodeId, new: NodeId) -> None:
-        """Replace a member in `_nodes`, without changing any shard map."""
+        """Replace the member `old` with `new` in the `_nodes` database, without changing any shard
+        map.
+        """
         await self.kill(old)
         former = self.nodes.pop(old)
         self.nodes[new] = FakeNode(new, set(), set(), changes=[*former.changes])

@@ -95,7 +95,9 @@ class RealCluster:
         self._links: dict[asyncio.StreamWriter, tuple[str, str]] = {}
 
     def address(self, *names: NodeId) -> str:
-        """Return the address for the user `monitor`. All other requests come from `admin`."""
+        """Return the cluster URL for the adapter, which logs in as `monitor`. The test's own
+        requests log in as `admin`.
+        """
         return "couchdb://monitor@" + ",".join(f"{host_of(n)}:{self.port}" for n in names or [C1])
 
     def logged_requests(self, user: str) -> set[str]:
@@ -117,7 +119,9 @@ class RealCluster:
         return result
 
     async def form(self) -> None:
-        """Start four nodes, and create the database `quiz` with eight ranges and three copies."""
+        """Start four nodes, and create the database `quiz` with eight shards and three replicas per
+        shard.
+        """
         epmd = next(self._root.glob("erts-*/bin/epmd"))
         self._spawn(
             "epmd", [epmd, "-port", str(self._epmd_port), "-address", ",".join(self._hosts)]

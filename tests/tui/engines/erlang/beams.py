@@ -72,7 +72,7 @@ class Beam:
 
 
 class Beams:
-    """A group of nodes and their port mapper."""
+    """A group of real Erlang nodes that share a private port mapper (epmd)."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -85,7 +85,7 @@ class Beams:
         self._processes: list[Process] = []
 
     def address(self, *names: str) -> str:
-        """Return the command-line address of these nodes."""
+        """Return the cluster URL that selects these nodes on the masterless command line."""
         return f"erlang://{','.join(names)}?epmd={self.epmd}&cookie-file={self.cookie_file}"
 
     async def start_epmd(self) -> None:

@@ -77,6 +77,8 @@ async def _poll(fault):
 
 @cache
 def poll_with_fault(fault):
-    """Poll a fake node that has one of `FAULTS`, until the adapter reports the failure."""
+    """Give a fake node the named fault, which is a key of `FAULTS`. Poll the node until the adapter
+    reports a failure.
+    """
     with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
         return runner.run(_poll(fault))

@@ -189,7 +189,7 @@ class Fake:
 
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[Fake]:
-        """Listen for the duration of the context."""
+        """Run the fake node and its port mapper until the `async with` block exits."""
         mapper = await asyncio.start_server(self.mapped, HOST, 0)
         node = await asyncio.start_server(self.met, HOST, 0)
         self.epmd = mapper.sockets[0].getsockname()[1]

@@ -69,7 +69,9 @@ def with_processes(**processes):
 
 
 def with_applications(**states):
-    """Return a cluster where every node runs `quiz`, except for the nodes in `states`."""
+    """Return a cluster where every node runs the application `quiz`. Each keyword argument
+    overrides the application state of one node.
+    """
     runs = NodeApplications(runs=QUIZ | _BARE.runs)
     return {name: node(name, applications=states.get(name[0], runs)) for name in sorted(ALL)}
 
@@ -79,7 +81,9 @@ def changed(answers, name, **fields):
 
 
 def with_lock(transaction):
-    """Return a cluster where two transactions wait for the lock of a transaction on b."""
+    """Return a cluster where two Mnesia transactions wait for a lock that a transaction on node b
+    holds.
+    """
     holder = (Atom("tid"), transaction, Pid(Atom(B), 620, 0, 7))
     waiter = (Atom("tid"), 30, Pid(Atom(A), 9, 0, 7))
     reply = (2, [Atom("score")] * 2, [waiter, (Atom("tid"), 31, None)], [waiter, holder])

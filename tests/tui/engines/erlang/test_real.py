@@ -97,7 +97,7 @@ class Watch:
         return all_agree(self.view, now(), count)
 
     def state_of(self, observer: NodeId, subject: NodeId) -> MemberState | None:
-        """Return the state of one node according to another."""
+        """Return the membership state that the node `observer` reports for the node `subject`."""
         node = self.view.nodes.get(observer)
         belief = node.beliefs.get(subject) if node is not None else None
         return belief.state if belief is not None else None

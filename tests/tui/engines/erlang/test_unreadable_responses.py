@@ -1,4 +1,6 @@
-"""Tests that an oversized or unknown response from an Erlang node affects only that response."""
+"""Tests that an oversized or undecodable response from an Erlang node doesn't prevent the adapter
+from reading the node's other responses.
+"""
 
 from __future__ import annotations
 

@@ -51,7 +51,9 @@ def set_status(cluster: Recorded, port: str, **fields: object) -> None:
 
 
 def set_syncs(cluster: Recorded, port: str, fast: int, slow: int) -> None:
-    """Set the WAL histogram. A fast sync takes 1 ms, and a slow one 400 ms."""
+    """Set a member's WAL fsync histogram. `fast` is the number of 1 ms syncs, and `slow` is the
+    number of 400 ms syncs.
+    """
     lines = [k for k in cluster.answers[port][METRICS].splitlines() if WAL_FSYNC not in k]
     lines.append(f'{WAL_FSYNC}_bucket{{le="0.128"}} {fast}')
     lines += [f"{WAL_FSYNC}_count {fast + slow}", f"{WAL_FSYNC}_sum {fast * 0.001 + slow * 0.4}"]

@@ -1,4 +1,4 @@
-"""Polls a Redis address at which no node can be read."""
+"""A helper that returns the Redis adapter's error for an address that can't be polled."""
 
 from __future__ import annotations
 

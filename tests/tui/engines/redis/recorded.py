@@ -114,7 +114,9 @@ class Recorded:
         """
         self.pause_ended = asyncio.Event()
         self.probes: list[str] = []
-        """The address of each probe for paused writes that the adapter has sent."""
+        """The destination address of each command that the adapter has sent to detect paused
+        writes.
+        """
         self.probe_reply: object = 0
 
         async def probe(server: redis_node.RedisServer, _command: tuple[str, ...]) -> object:
@@ -227,7 +229,9 @@ def record(ports: Sequence[str]) -> str:
 
 
 def others_answer(cluster: Recorded, *ports: int) -> None:
-    """Make these nodes respond like the first node, each from its own address."""
+    """Give the mock nodes on `ports` a copy of the first node's replies, adjusted so that each node
+    reports its own address.
+    """
     first = next(iter(cluster.answers.values()))
     text = "\n".join(first.nodes).replace("myself,", "")
     for port in ports:

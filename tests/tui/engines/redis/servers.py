@@ -36,7 +36,7 @@ def free_port() -> int:
 
 
 class Servers:
-    """A group of servers that share one directory."""
+    """A group of real Redis or Valkey processes that keep their files under one directory."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -99,7 +99,9 @@ class Servers:
         return self.say(port, "CLUSTER", "MYID")
 
     def until(self, port: int, what: str, *words: str, times: int = 1) -> None:
-        """Wait until the reply to a command contains the text `times` times."""
+        """Repeat the command in `words` until its reply contains the text `what`. `times` is the
+        required number of occurrences.
+        """
         deadline = monotonic() + PATIENCE_S
         while self.say(port, *words).count(what) < times:
             assert monotonic() < deadline, f"{port} never said {what}: {self.say(port, *words)}"

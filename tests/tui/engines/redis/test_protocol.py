@@ -64,9 +64,11 @@ class Scripted:
         self.lists: dict[str, object] = {}
         """Replies that are not strings, by command."""
         self.endless = ""
-        """The command whose reply never ends."""
+        """The command to which the server replies with an endless stream of data."""
         self.listed = False
-        """Whether the endless reply is an array."""
+        """Whether the reply to the command in `endless` is a RESP array instead of a bulk
+        string.
+        """
         self.poured = 0
         self._links: list[asyncio.StreamWriter] = []
         self.raw = b""
@@ -337,8 +339,8 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
 
 
 def shards(**offsets: int) -> list[object]:
-    """Return a `CLUSTER SHARDS` reply with one shard. Each keyword is the letter that a node's ID
-    repeats, and its value is the node's replication offset.
+    """Return a `CLUSTER SHARDS` reply with one shard. For example, `a=5` adds a node with the ID
+    "aaa..." and the replication offset 5.
     """
     nodes: list[object] = [
         ["id", letter * 40, "role", "", "replication-offset", offset, "health", "online"]

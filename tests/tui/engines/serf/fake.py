@@ -15,7 +15,7 @@ BODIES = ("handshake", "auth", "monitor", "get-coordinate")
 
 
 class Agent:
-    """An agent that reports its name and its members."""
+    """A fake Serf agent that responds to RPC requests with its name and its member list."""
 
     def __init__(self, name: str, *members: str, error: str = "") -> None:
         self.name, self.members, self.error = name, members, error
@@ -65,7 +65,7 @@ class Agent:
 
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[str]:
-        """Listen, and yield the agent's address."""
+        """Start the fake agent's RPC server, and yield its address."""
         server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         try:
             yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"

@@ -28,7 +28,9 @@ boot, because changing it later doesn't cancel a scheduled restart.
 
 
 class Brokers(Beams):
-    """Three brokers, and a hidden node that evaluates expressions on them."""
+    """A cluster of three real RabbitMQ brokers, with a hidden Erlang node through which tests run
+    code on them.
+    """
 
     control: Beam
 

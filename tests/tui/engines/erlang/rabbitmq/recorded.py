@@ -61,7 +61,9 @@ def load(state: str) -> dict[str, Responses]:
 
 
 async def replay_node(name: str, responses: Responses):
-    """Return the node's input for the health checks, and the checks that were skipped."""
+    """Replay one broker's recorded responses. Return the parsed node state, and the health checks
+    that were skipped.
+    """
 
     async def ask(requests: list[RemoteCall]) -> list[CallResult]:
         assert all(map(calls.is_call_allowed, requests))
@@ -76,7 +78,7 @@ async def replay_node(name: str, responses: Responses):
 
 
 async def replay(state: str):
-    """Return the input of the health checks for each node of a recording."""
+    """Replay the recording named by `state`, and return the parsed state of each node."""
     return {name: (await replay_node(name, raw))[0] for name, raw in load(state).items()}
 
 

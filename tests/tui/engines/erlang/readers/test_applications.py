@@ -1,4 +1,6 @@
-"""Tests that supervision trees are read level by level, with a bound on their width."""
+"""Tests that supervision trees are read level by level, and that the number of children read is
+limited.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,9 @@ def call(module: str, function: str, arity: int) -> Term:
 
 
 class Node:
-    """An application with one worker and a supervisor that has very many children."""
+    """A fake Erlang node whose application has one worker and a supervisor with a large number of
+    children.
+    """
 
     def __init__(self) -> None:
         self.links: dict[int, list[Term]] = {

@@ -126,7 +126,7 @@ class Node:
         return await self.reader.read(REGISTERED, applications or LIBRARIES)
 
     def of(self, module: str, function: str) -> list[RemoteCall]:
-        """Return the received calls of one function."""
+        """Return the RPC calls to `module:function` that this fake node has received."""
         return [each for each in self.asked if (each.module, each.function) == (module, function)]
 
 

@@ -137,7 +137,9 @@ SAMPLE_US = 10_000
 
 
 def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessReader:
-    """Return a reader for one process whose mailbox has these lengths and then stays constant."""
+    """Return a `ProcessReader` for one fake process. Successive samples of its mailbox length
+    return the values in `lengths`, and then repeat the last value.
+    """
     sample_count = 0
 
     async def run(expression: Term, _: list[Term]) -> object:

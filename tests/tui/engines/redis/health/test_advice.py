@@ -31,7 +31,9 @@ def servers(tmp_path: Path) -> Generator[Servers]:
 
 
 def form_cluster(servers: Servers, *options: str) -> int:
-    """Start a master that has all slots and `KEYS` keys, and its replica. Return the master's port."""
+    """Start a master that owns all slots, and one replica. Write the number of keys given by
+    `KEYS`, and return the master's port.
+    """
     master, replica = (servers.begin("repl-diskless-sync-delay 0", *options) for _ in range(2))
     servers.say(master, "CLUSTER", "ADDSLOTS", *map(str, range(16_384)))
     servers.say(replica, "CLUSTER", "MEET", "127.0.0.1", str(master))

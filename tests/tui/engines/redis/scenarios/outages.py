@@ -48,8 +48,8 @@ async def promoted_replica_dead(session: Session) -> None:
 
 @scenario()
 async def masters_died_together(session: Session) -> None:
-    """Several masters are dead. One of them, r27506, was promoted before it died, so the order of
-    events is misleading.
+    """Simulate several dead masters. One of them, r27506, is a former replica that was promoted
+    before it died, which makes the order of the failures hard to infer.
     """
     await play(session, "swapped_pairs").look(1)
 
