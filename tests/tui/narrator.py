@@ -80,7 +80,7 @@ class Teller:
         self.names = names(nodes)
         self.architecture: ArchitectureName = "masterless"
         self.rules: dict[NodeId, FollowedMaster] = {}
-        """The master according to each node. See `tests.tui.status.mastered`."""
+        """Maps each node to the master that it follows. See `tests.tui.status.mastered`."""
         self.random = Random(4)
         self.facts: list[Fact] = []
         self.epoch: dict[NodeId, int] = dict.fromkeys(self.names, 0)
@@ -96,7 +96,9 @@ class Teller:
         self.down: set[NodeId] = set()
         self.load = 36.0
         self.chatter = 4
-        """Number of messages that the whole cluster traces every 250 ms."""
+        """Number of sample messages between nodes to generate every 250 ms, for the whole
+        cluster.
+        """
         self.acknowledged = 0
         self.refused = 0
         self.audited = 0
@@ -201,7 +203,7 @@ class Teller:
         via: UpdateSource = "gossip",
         teller: NodeId | str = "",
     ) -> FactId:
-        """Change the state that one node records for another node."""
+        """Update one node's member list with a new membership state for another node."""
         old = self.beliefs[node].get(claim.name)
         self.beliefs[node][claim.name] = claim
         self.since[node, claim.name] = at
@@ -255,7 +257,9 @@ class Teller:
         self.hints[node][target] = depth + more
 
     def give_back(self, node: NodeId, target: NodeId, at: int, some: int) -> None:
-        """Deliver up to `some` of the hints that `node` stores for `target`."""
+        """Deliver hints that `node` stores for `target`. The parameter `some` is the maximum number
+        of hints to deliver.
+        """
         depth = self.hints[node].get(target, 0)
         given = min(some, depth)
         if given:
@@ -277,7 +281,9 @@ class Teller:
     # --- periodic facts --------------------------------------------------------------------------
 
     def beat(self, since: int, until: int) -> None:
-        """Add the periodic reports, messages and workload counts between two times."""
+        """Generate the routine events between the times `since` and `until`: node metrics, messages
+        between nodes, and the numbers of client operations.
+        """
         period = 250 * MS
         for at in range(since, until, period):
             for index, node in enumerate(self.names):
@@ -389,7 +395,9 @@ class Teller:
 
 
 def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
-    """Return a latency histogram with one slow request and otherwise equal durations."""
+    """Return a latency histogram of `count` requests, of which one takes `last_us` and the rest
+    take `most_us`. The histogram is empty for fewer than two requests.
+    """
     return (
         {duration_bucket_index(most_us): count - 1, duration_bucket_index(last_us): 1}
         if count > 1

@@ -37,7 +37,9 @@ TEMPLATE: Final = RingLayout((), (), (), replicas=3, quorum=2, hash_function="cr
 
 
 def even_layout(names: Sequence[NodeId], ranges: int = 8, copies: int = 3) -> RingLayout:
-    """Return a ring of equal ranges, whose owners rotate through `names`."""
+    """Return a hash ring with ranges of equal size, which are assigned round-robin to the nodes in
+    `names`.
+    """
     owners = {
         (i + 1) * 2**32 // ranges - 1: [names[(i + k) % len(names)] for k in range(copies)]
         for i in range(ranges)

@@ -56,7 +56,9 @@ class Landlord(Teller):
         self.sizes: dict[str, int] = {}
 
     def home(self, room: str, without: tuple[NodeId, ...] = ()) -> NodeId:
-        """Return the first running owner of a room's partition, or a fallback node."""
+        """Return the node that should host a room: the first owner of the room's partition, or
+        another node if all owners are excluded. `without` lists the nodes to exclude.
+        """
         ring = self.ring(next(n for n in self.names if n not in without))
         owners = ring.owners[partition_of(room_key(room), ring.partitions)]
         there = [m for m in (ring.members[o] for o in owners) if m not in without]
@@ -129,7 +131,7 @@ class Landlord(Teller):
 
 
 def settled(count: int, nodes: int = 5) -> Landlord:
-    """Return a cluster that has opened `count` rooms."""
+    """Return a fake cluster that runs `count` rooms (named actor processes)."""
     teller = Landlord(nodes)
     opening(teller, OPENED)
     teller.open(count, OPENED, min(5 * MS, 2 * SECOND // count))
@@ -164,8 +166,8 @@ def thousand() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def drained() -> tuple[Fact, ...]:
-    """Return the facts of a cluster with forty rooms, in which n4 hands off its rooms and rooms on
-    n1 crash.
+    """Return the events of a cluster with 40 rooms (actor processes). n4 moves its rooms to other
+    nodes, and rooms on n1 crash.
     """
     teller = settled(40)
     for index, room in enumerate(teller.held_by(N4)):

@@ -1,4 +1,4 @@
-"""Pins the wording of the dashboard's notices and of errors about recordings."""
+"""Tests the exact text of the dashboard's notices and of errors about recordings."""
 
 from __future__ import annotations
 

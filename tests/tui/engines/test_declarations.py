@@ -33,7 +33,7 @@ from tui.view.model import NodeView
 
 ADAPTERS = sorted({engine.adapter for engine in ENGINES.values()})
 RECORDED = ("cassandra", "couchdb", "erlang", "etcd", "redis", "serf")
-"""The systems that release 0.2 could record."""
+"""The external systems that can appear in a recording made by release 0.2."""
 SLOTS = RingTable("slots", NAMES, 4, 1, ((0,), (1,), (2,), (3,)), 16_384, led=True)
 each_adapter = pytest.mark.parametrize("module", ADAPTERS)
 
@@ -53,7 +53,7 @@ def declared_traits(module: str) -> SystemTraits:
 
 
 def polled(traits: SystemTraits, *down: NodeId, **fields: object) -> ObservedCluster:
-    """Return a cluster of four nodes with one named ring, after the nodes in `down` have failed."""
+    """Return a fake four-node cluster with one hash ring, after the nodes in `down` have failed."""
     cluster = ObservedCluster()
     cluster.traits, cluster.rings, cluster.fields = traits, {"main": even_layout(NAMES)}, fields
     cluster.poll(2)

@@ -1,5 +1,5 @@
-"""Tests that each rule in `tests.bench.drills.rules` detects the incorrect `status` result that it
-is designed to detect.
+"""Tests of the rules in `tests.bench.drills.rules`, which check the output of `status` during fault
+injection. Each rule must reject an example of incorrect output.
 """
 
 from __future__ import annotations

@@ -20,7 +20,9 @@ TERMS = ErrorMessageTerms("toy node", "toy")
 
 @asynccontextmanager
 async def serving(**options: object) -> AsyncGenerator[tuple[HttpClient, Address, list[str]]]:
-    """Yield a client, the address of a server, and the paths that reach the server."""
+    """Start an HTTP server. Yield a client, the server's address, and a list that collects the URL
+    path of each request.
+    """
     paths: list[str] = []
 
     async def respond(request: web.Request) -> web.Response:

@@ -77,7 +77,7 @@ class Client(NamedTuple):
 
 
 class Cluster(PollingAdapter[Reply]):
-    """An adapter together with the cluster that it polls. Node n0 is at the address n0:1."""
+    """A fake adapter that polls its own in-memory cluster. Node n0 has the address n0:1."""
 
     info = EngineInfo("Toy", 0, ())
     terms = ErrorMessageTerms("toy node", "toy")

@@ -24,7 +24,7 @@ def now() -> int:
 
 
 class Watcher:
-    """A view of a cluster that is updated on demand."""
+    """A test helper that polls a real cluster and builds the dashboard's view of that cluster."""
 
     def __init__(self, source: ExternalClusterSource) -> None:
         self.source = source
@@ -59,7 +59,9 @@ class Watcher:
         )
 
     def is_healthy(self, size: int) -> bool:
-        """Return whether `size` nodes respond and agree, and no alarm is raised."""
+        """Return whether the expected number of nodes (`size`) respond and agree on membership, and
+        no alarm is raised.
+        """
         result = build_status(self.view, now())
         return (
             len(member_agreement(self.view, now()).observers) == size

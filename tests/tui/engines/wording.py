@@ -1,4 +1,4 @@
-"""Compares the messages of an adapter's scenarios with a golden file."""
+"""Compares the messages that an adapter reports in each test scenario with a golden file."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ def _messages(seen: Observation) -> str:
 
 
 class GoldenMessages:
-    """A file with one section for each variant of each scenario in some modules."""
+    """A golden file with the messages that an adapter is expected to report. The file has one
+    section for each variant of each `Scenario` that the given modules define.
+    """
 
     def __init__(self, path: Path, *modules: ModuleType, random_ports: bool = False) -> None:
         self._path = path

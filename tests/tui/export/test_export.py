@@ -246,8 +246,8 @@ def test_animation_starts_before_the_first_mark(
 def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A still image of the first recorded event would be useless, because the failure has only
-    just begun.
+    """The default export is an animation, because a single frame at the first recorded event would
+    show only the start of the failure.
     """
     words = ["replay", str(RECORDING), "--export", str(tmp_path / "a.html")]
     assert masterless.main(words) == 0

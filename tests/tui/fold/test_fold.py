@@ -51,7 +51,9 @@ from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, 
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 UNSHRUNK = (Phase.explicit, Phase.reuse, Phase.generate)
-"""Hypothesis phases without shrinking, because a smaller seed doesn't give a simpler order."""
+"""The Hypothesis phases to run. Shrinking is omitted, because the input is a random seed, and a
+smaller seed doesn't give a simpler test case.
+"""
 
 
 def fact(seq: int, payload: Payload, node: NodeId = N1, epoch: int = 7, at: int = START) -> Fact:

@@ -1,5 +1,5 @@
-"""The inspector opens every connection through one function, which applies the configured tunnel or
-address mapping (the route).
+"""Tests that every connection to a cluster is opened by the one function that applies the
+configured tunnel or address mapping.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
 
 
 class RefusingRoute:
-    """A route that records the requested addresses, and refuses every connection."""
+    """A fake tunnel that records the requested addresses, and refuses every connection."""
 
     def __init__(self) -> None:
         self.requests: set[tuple[str, int]] = set()

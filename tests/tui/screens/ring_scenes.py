@@ -42,7 +42,9 @@ def cluster_of(count: int, *dead: str) -> Scene:
 
 @cache
 def redis(*dead: str) -> Scene:
-    """Return three masters, r7001 to r7003, with equal ranges, and their replicas r7004 to r7006."""
+    """Return the dashboard state of a Redis Cluster. The masters r7001 to r7003 own equal slot
+    ranges, and r7004 to r7006 are their replicas.
+    """
     members = [NodeId(f"r{port}") for port in range(7001, 7007)]
     owners = tuple((p * 3 // 256, p * 3 // 256 + 3) for p in range(256))
     view = _view(members, RingTable("r", tuple(members), 256, 2, owners, 16_384, led=True), dead)

@@ -1,4 +1,6 @@
-"""Tests that screens explain metrics that an external system lacks instead of showing zeros."""
+"""Tests that a screen shows an explanation, instead of zeros, if an external system doesn't report
+a metric.
+"""
 
 from __future__ import annotations
 

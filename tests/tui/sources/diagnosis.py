@@ -5,7 +5,9 @@ from tui.status.state.agreement import member_agreement
 
 
 def reasons(view, now):
-    """Return the code and the nodes of each reason in `status --json`."""
+    """Return the code and the affected nodes of each problem that `status --json` lists as a reason
+    for its result.
+    """
     return [(reason.word, reason.nodes) for reason in build_status(view, now).reasons]
 
 

@@ -27,7 +27,7 @@ TELLING = EngineInfo("Redis", 100_000, ("ring", "keys", "operations", "heard", "
 
 
 class Story:
-    """Polls three nodes every tenth of a second."""
+    """A fake three-node cluster that generates poll results 0.1 seconds apart."""
 
     def __init__(self) -> None:
         self.teller = PollDiffer(1)
@@ -148,7 +148,9 @@ def back_as_replica() -> Story:
 
 
 def restarted() -> Story:
-    """Return the state after m1 has restarted without any node noticing."""
+    """Return a fake cluster in which the master m1 has restarted without any peer detecting a
+    failure.
+    """
     story = Story()
     story.look(silent=False)
     story.at = 9_000_000

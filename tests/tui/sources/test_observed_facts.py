@@ -1,5 +1,5 @@
-"""Tests of the events that describe an external system's groups, rings, traffic, processes and
-recovery.
+"""Tests of the events that are derived from polls of an external system. They describe membership
+groups, hash rings, network traffic, processes and recovery from node failures.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ THROWN: Final = HEALED + 400 * MS
 
 
 class Court:
-    """A scripted cluster whose architecture has a master."""
+    """A fake cluster with a master. It generates the events of elections and network partitions."""
 
     def __init__(self, kind: ArchitectureName) -> None:
         teller = self.teller = Teller()
@@ -51,7 +51,9 @@ class Court:
     def crown(
         self, master: NodeId, at: int, term: int, followers: list[NodeId], why: str = "elected"
     ) -> None:
-        """Elect a master with these followers."""
+        """Record the events in which `master` starts a new term and the nodes in `followers` accept
+        it as their master.
+        """
         say = self.teller.say
         say(master, at, MasterChosen(master, term, why))
         say(master, at, TermBegan(term))
@@ -62,7 +64,7 @@ class Court:
         cut_apart(self.teller)
 
     def heal(self) -> None:
-        """Heal the partition."""
+        """Heal the network partition."""
         teller = self.teller
         teller.say(LAB, HEALED, FaultHealed("partition", N1, (N3, N4, N5)))
         for mine, theirs in (

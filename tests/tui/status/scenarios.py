@@ -58,7 +58,7 @@ from tui.view.model import LAB, ClusterView
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 FULL = "the disk is full: free some space"
 END = QUIET + 12 * SECOND
-"""The time of the views that `disks_full` returns."""
+"""The default timestamp of the cluster views that `disks_full` returns."""
 AT = START + 5 * SECOND
 Moment = tuple[ClusterView, int]
 Story = Callable[[], tuple[Fact, ...]]
@@ -96,8 +96,9 @@ def count(tried: int, succeeded: int, unwritten_us: int = 0) -> WorkloadCounted:
 
 @cache
 def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = END) -> ClusterView:
-    """Return a view of five nodes, of which those in `refusing` have full disks. In each reporting
-    interval, clients send `of` operations, and `answered` of them succeed.
+    """Return a view of five nodes, of which those in `refusing` have full disks. The parameter `of`
+    is the number of client operations per reporting interval, and `answered` is the number that
+    succeed.
     """
     teller = Teller()
     opening(teller, QUIET)
@@ -409,4 +410,6 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "paused-rooms-recovered": _rooms(rooms_story.KILLED + 5 * SECOND, rooms_story.stopped),
 }
 SCENARIOS = {name: cache(build) for name, build in _BUILDERS.items()}
-"""For each name, a function that returns the view and its time."""
+"""Maps each scenario's name to a function that returns a cluster view and the time at which to
+assess that view.
+"""

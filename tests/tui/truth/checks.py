@@ -79,7 +79,9 @@ def ring_health(run: Run, scene: Scene) -> Faults:
 
 
 def _settled_sides(run: Run, span_us: int) -> list[frozenset[NodeId]]:
-    """Return each group of connected nodes that has used one ring for the last `span_us`."""
+    """Return each group of connected nodes whose members have all used the same hash ring for the
+    last `span_us` microseconds.
+    """
     truths = run.last(span_us)
     return [
         side

@@ -47,7 +47,9 @@ class Truth(NamedTuple):
     running: dict[NodeId, NodeTruth]
     """The nodes whose process exists and isn't paused."""
     sides: frozenset[frozenset[NodeId]]
-    """The groups of running nodes between which no packet passes in either direction."""
+    """The running nodes, grouped by their side of a network partition. No packet passes from one
+    group to another.
+    """
     has_faults: bool
 
 
@@ -131,8 +133,8 @@ class Run:
         return {*self.world.hosts}.difference(*(truth.running for truth in self.last(span_us)))
 
     def stranded_partitions(self) -> set[int]:
-        """Return the partitions of which every original owner has been down since before the first
-        ring change, so that no running node can have their first writes.
+        """Return the partitions whose earliest writes can't be on any running node, because all of
+        their original owners have been down since before the first ring change.
         """
         truths = self.truths[FORMED_US // STEP_US - 1 :]
         ring = next(iter(truths[0].running.values())).ring

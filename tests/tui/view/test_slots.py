@@ -36,8 +36,8 @@ def uncached_slots(history: list[Reading], end: int, columns: int) -> list[list[
 
 
 def test_cached_row_equals_uncached_row() -> None:
-    """The test uses random lists of samples. A list can grow, lose its oldest samples or be
-    forked, and its timestamps can go backward.
+    """The test changes lists of samples at random: it appends samples, sometimes with an earlier
+    timestamp, drops the oldest samples, and copies whole lists.
     """
     for seed in range(30):
         random = Random(seed)

@@ -31,7 +31,7 @@ class Pages(NamedTuple):
 
     @property
     def origin(self) -> str:
-        """The origin of the page."""
+        """The HTTP origin (scheme, host and port) of the dashboard's web page."""
         return self.looks.removesuffix("/")
 
     @property

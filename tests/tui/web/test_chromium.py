@@ -57,7 +57,7 @@ def shows_alive(count: int) -> str:
 async def look(
     browser: Browser, address: str, size: tuple[int, int] = (1280, 800), *, phone: bool = False
 ) -> Page:
-    """Open the page and wait for the cluster."""
+    """Open the dashboard in the browser, and wait until it shows the cluster's nodes."""
     page = await browser.open(address, size=size, phone=phone, first=SIGHT)
     # The page shows a message until the viewer's process has drawn a frame.
     await page.until("document.querySelector('.coming')?.checkVisibility()")

@@ -25,7 +25,9 @@ def _agent(name, *members, **attributes):
 
 
 def _pair(*others, **attributes):
-    """Return the agents s1 and s2, which know each other and `others`."""
+    """Return two fake agents, s1 and s2, whose member lists contain both agents and the names in
+    `others`.
+    """
     return [_agent(name, "s1", "s2", *others, **attributes) for name in ("s1", "s2")]
 
 
@@ -69,7 +71,7 @@ FAILURES = {
     "key wrong": lambda: _poll(Agent("s1", error=_NEEDS_KEY), query="?auth=old"),
     "other error": lambda: _poll(Agent("s1", error="BOO")),
 }
-"""Scenarios in which no agent can be read."""
+"""Scenarios in which polling fails for every Serf agent."""
 CLUSTERS = {
     "stopped, identified by port": lambda: _poll_only_s1(
         "s2", "s3", "s4", closed_ports=2, left=("s3",), identifiable=("s2", "s3")
@@ -85,7 +87,7 @@ CLUSTERS = {
     "only one encrypts": lambda: _poll(*_pair(), _agent("s3", "s3", encrypted=True)),
     "duplicate name": lambda: _poll(*_pair(), _agent("s2", "s1", "s2", ports={"s2": 7_947})),
 }
-"""Scenarios in which at least one agent can be read."""
+"""Scenarios in which polling succeeds for at least one Serf agent."""
 
 
 @cache

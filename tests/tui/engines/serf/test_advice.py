@@ -1,4 +1,4 @@
-"""Runs the command that the Serf adapter suggests against real agents."""
+"""Tests that the repair command that the Serf adapter suggests works on real Serf agents."""
 
 from __future__ import annotations
 

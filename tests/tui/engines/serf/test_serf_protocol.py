@@ -178,7 +178,7 @@ def test_incompatible_coordinates_give_no_round_trip_time(other: Coordinate) -> 
 
 
 def mutated(rng: Random) -> bytes:
-    """Return a valid byte stream with random changes."""
+    """Return the bytes of valid RPC responses after corrupting them at random."""
     data = bytearray(WHOLE)
     for _ in range(rng.randint(1, 4)):
         at = rng.randrange(len(data) + 1)
@@ -201,8 +201,8 @@ def mutated(rng: Random) -> bytes:
 
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
-    """Return the numbers of accepted and rejected inputs. An unexpected exception includes the
-    random seed.
+    """Decode `count` corrupted inputs, and return how many were accepted and how many were
+    rejected. An unexpected exception is reported with the random seed.
     """
     rng = Random(seed)
     fine = 0

@@ -18,8 +18,8 @@ TICK = 250_000
 
 
 class Watched:
-    """Two Serf members that list each other as alive, although n1 has logged that it
-    suspects n2.
+    """A fake Serf cluster whose two members list each other as alive, although n1 has logged that
+    it suspects n2.
     """
 
     def __init__(self) -> None:

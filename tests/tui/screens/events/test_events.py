@@ -84,7 +84,9 @@ def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
 
 
 def busy(lines: int) -> Scene:
-    """Return a scene with `lines` events, five per second, that end at the current time."""
+    """Return a dashboard state whose log has five events per second up to the current time. `lines`
+    is the number of events.
+    """
     now = START + 3_600 * SECOND
     log = tuple(
         EventLine(now - i * 200_000, NodeId("n1"), f"read repaired quiz/{i}", "plain")

@@ -27,7 +27,9 @@ def screen_text(scene: Scene, width: int = 120, height: int = 36) -> str:
 
 
 def played(nodes: int, rng: Random) -> list[int]:
-    """Simulate one rumour, which every informed node sends to `fanout` nodes per period."""
+    """Simulate the gossip of one update, and return the sorted times at which the nodes receive it.
+    In each gossip period, every node that has the update sends it to `gossip_fanout` random peers.
+    """
     knows = {0: 0}
     turns = [(rng.randrange(GOSSIP.gossip_period_us), 0)]
     while len(knows) < nodes:

@@ -106,7 +106,9 @@ def test_long_names_are_shortened_to_their_distinct_part() -> None:
 
 
 def matrix_rows(scene: Scene) -> dict[str, str]:
-    """Return the rows of the matrix panel at 120x36 by their label."""
+    """Draw the membership matrix on a 120x36 screen, and return the text of each row, keyed by the
+    row's label.
+    """
     frame = paint(scene, 120, 36)
     rows = (re.match(r"│[ ▸]+(n\d|seen alive) (.*?)│", line) for line in frame.lines())
     return {row[1]: row[2] for row in reversed([*filter(None, rows)])}

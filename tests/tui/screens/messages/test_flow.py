@@ -1,5 +1,5 @@
-"""Tests of the message diagram that is drawn to scale in time: its line per node, its message
-lines and its omitted idle periods.
+"""Tests of the message diagram that has a proportional time axis. They cover the nodes' lifelines,
+the messages between nodes, and the idle periods that the axis skips.
 """
 
 from __future__ import annotations

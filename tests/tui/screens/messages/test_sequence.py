@@ -57,8 +57,8 @@ def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
 
 
 def playing(scene: Scene, rows: int) -> Scene:
-    """Return the scene at the moment when the animation of its selected message trace has shown
-    `rows` rows.
+    """Return the dashboard state partway through the animation of a sequence diagram. `rows` is the
+    number of diagram rows shown so far.
     """
     since = scene.now - (rows - 1) * ROW_US
     kept = SavedTraces(scene.now, playing=scene.story_selection.story, playing_since=since)

@@ -1,4 +1,4 @@
-"""The Overview divides the screen among its panels at every size."""
+"""Tests that the Overview tab's panels fill the screen at every terminal size."""
 
 import pytest
 

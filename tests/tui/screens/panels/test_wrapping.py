@@ -1,4 +1,4 @@
-"""Wrapping and shortening of prose."""
+"""Tests of wrapping and truncating text to fit a given width."""
 
 from __future__ import annotations
 

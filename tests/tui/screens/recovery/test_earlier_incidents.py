@@ -27,8 +27,8 @@ def done() -> Incident:
 
 
 def earlier(share: float, ago_s: int, fault: str = "kill") -> Incident:
-    """Return a copy of n4's incident that began `ago_s` seconds earlier, and whose recovery stages
-    take `share` times as long.
+    """Return a copy of the incident in which n4 fails. The copy begins `ago_s` seconds earlier, and
+    the duration of each recovery stage is multiplied by `share`.
     """
     model, shift = done(), ago_s * SECOND
     began = model.began - shift
@@ -41,7 +41,9 @@ def earlier(share: float, ago_s: int, fault: str = "kill") -> Incident:
 
 
 def beside(*incidents: Incident, at: int = RECOVERED) -> Scene:
-    """Return a scene of n4's failure, with these earlier incidents."""
+    """Return a dashboard state that shows n4's failure, with the given incidents added to the
+    history.
+    """
     scene = scene_at(at)
     known = (*incidents, *scene.view.incidents)
     return replace(scene, view=replace(scene.view, incidents=known))

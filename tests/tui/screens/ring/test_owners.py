@@ -65,7 +65,9 @@ def band_roles(frame: Frame) -> Counter[str]:
 
 
 def switch(node: NodeView, count: int, at: int) -> NodeView:
-    """Return a node after it has switched to a ring of `count` nodes."""
+    """Return a copy of a node's state after the node has adopted a new hash ring with `count`
+    members.
+    """
     fact: Fact = replace(story()[0], at=at)
     changed = next(each.payload for each in story() if isinstance(each.payload, RingChanged))
     node = apply_ring_change(node, fact, replace(changed, ring=table(tuple(names(count)))))

@@ -23,7 +23,9 @@ TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, recovery_no
 
 
 class Parting:
-    """Polls three responsive nodes, each of which marks its unconnected peers as dead."""
+    """A fake cluster of three nodes that all respond to polls. Each node marks a peer as dead if it
+    has no connection to that peer.
+    """
 
     def __init__(self, names: tuple[NodeId, ...] = NAMES) -> None:
         self.names = dict(zip(NAMES, names, strict=True))
@@ -32,8 +34,8 @@ class Parting:
         self.at = 10_000_000
 
     def live(self, links: Links, seconds: float = 5) -> Scene:
-        """Simulate `seconds` of polls in which only the node pairs in `links` are connected, and
-        return the resulting scene.
+        """Generate polls for the given number of seconds, and return the resulting dashboard state.
+        Only the node pairs in `links` are connected.
         """
         called = self.names
         for _ in range(int(seconds * 4)):

@@ -1,4 +1,6 @@
-"""Tests of the first polls: fallback addresses, waiting, and state that is kept between polls."""
+"""Tests of the first polls of an external cluster: trying fallback addresses, waiting for transient
+problems to end, and keeping state between polls.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ A, B, C = (NodeId(f"{name}@h") for name in "abc")
 TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False)
 SECOND = 1_000_000
 LOOKS = 9
-"""Number of polls after which an election ends."""
+"""Number of polls after which the fake cluster finishes its leader election."""
 
 
 class Scripted:

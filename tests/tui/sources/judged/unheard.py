@@ -25,7 +25,9 @@ SUSPECTLESS = EngineInfo("Erlang", 250_000, ("memory",), suspects=False)
 
 
 class Watch:
-    """Polls three members that consider each other alive, four times per second."""
+    """A fake cluster of three members that consider each other alive. It generates four poll
+    results per second.
+    """
 
     def __init__(self, telling: EngineInfo = TELLING) -> None:
         self.telling = telling
@@ -41,8 +43,8 @@ class Watch:
         lost: MemberState = MemberState.ALIVE,
         filling: tuple[int, ...] = (),
     ) -> Watch:
-        """Simulate `seconds` of polls in which only the nodes in `heard` respond. The first of
-        these nodes reports that it is still receiving the partitions in `filling`.
+        """Generate polls for the given number of seconds. Only the nodes in `heard` respond, and
+        the first of those nodes reports that it is still receiving the partitions in `filling`.
         """
         for _ in range(int(seconds * 4)):
             self.at += 250_000

@@ -1,4 +1,4 @@
-"""Tests of the reports of full disks and of operations that keep failing."""
+"""Tests that the health summary reports full disks, and client operations that keep failing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests that a restarted node with a different secret is distinguished from a node that is cut off."""
+"""Tests that the health checks distinguish a node that restarted with the wrong cluster secret from
+a node that a network partition has isolated.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of the message sequences that are built from the traces of operations and suspicions."""
+"""Tests of the message sequences that the dashboard reconstructs for client operations and for the
+detection of failed nodes.
+"""
 
 from __future__ import annotations
 

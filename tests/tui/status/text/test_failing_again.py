@@ -29,7 +29,9 @@ AGAIN = STARTED + 600 * STORY_MS
 
 
 def back_with_hints() -> Teller:
-    """n4 was killed and has rejoined, but its hints haven't been delivered."""
+    """Return a fake cluster in which n4 was killed and has rejoined, but hasn't received the hints
+    that its peers stored for it.
+    """
     teller = Teller()
     opening(teller, KILLED)
     fall(teller)
@@ -109,7 +111,9 @@ def test_second_death_opens_an_incident_from_the_suspicion() -> None:
 
 @pytest.mark.slow
 def test_restart_that_the_node_forgot_is_not_an_interrupted_recovery() -> None:
-    """Nodes keep incidents in memory, so only its peers remember n4's earlier restart."""
+    """A node keeps its failure history in memory and loses it in a crash. After n4 fails again,
+    only its peers have a record of its earlier restart.
+    """
     teller = back_with_hints()
     later = AGAIN + 60 * SECOND
     teller.beat(AGAIN, later)

@@ -24,7 +24,7 @@ from tui.view.model import ClusterView
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
-    """Up to three nodes have a fault at once, and each node has at most one."""
+    """The test injects faults into up to three nodes at once, with at most one fault per node."""
     rng = Random(seed)
     session = WatchSession(Setup(seed, 5 + seed % 3, duration_us=90 * SECOND, answers_per_s=10))
     view, at, then = ClusterView(), START, START + 7 * SECOND
