@@ -25,7 +25,7 @@ class StepLimitError(Exception):
     """The tasks did not finish within `STEPS_MAX` steps."""
 
 
-def always_ready() -> bool:
+def yield_now() -> bool:
     """Return True. A task yields this function to let other tasks run without waiting for anything."""
     return True
 
@@ -44,7 +44,7 @@ class StepScheduler:
 
     def spawn(self, task: Task) -> None:
         """Add a task that is immediately ready to run."""
-        self._tasks.append((task, always_ready))
+        self._tasks.append((task, yield_now))
 
     def run(self, after_step: Callable[[], None]) -> None:
         """Run tasks until none is ready, and call `after_step` after each step.
@@ -156,16 +156,16 @@ class UnguardedRoom(PlainScoresRoom):
     def submit_answer(self, answer: Answer) -> Task:
         """Update the team's score and then the total, each with a non-atomic read and write."""
         score = self.scores[answer.team]
-        yield always_ready
+        yield yield_now
         self.scores[answer.team] = score + answer.points
         total = self.total
-        yield always_ready
+        yield yield_now
         self.total = total + answer.points
 
     def read_scores(self) -> Task:
         """Read the teams' scores, and then read the total in a separate step."""
         scores = tuple(self.scores)
-        yield always_ready
+        yield yield_now
         self.reads.append(ScoreSnapshot(scores, self.total))
 
 
@@ -197,7 +197,7 @@ class ActorRoom(PlainScoresRoom):
             match self.mail.popleft():
                 case Answer(team, points):
                     self.scores[team] += points
-                    yield always_ready
+                    yield yield_now
                     self.total += points
                 case asked:
                     asked.append(self.board)
@@ -209,7 +209,7 @@ class ActorRoom(PlainScoresRoom):
     def submit_answer(self, answer: Answer) -> Task:
         """Put an answer in the mailbox without waiting for it to be processed."""
         self.mail.append(answer)
-        yield always_ready
+        yield yield_now
 
     def read_scores(self) -> Task:
         """Send a request for the scores, and wait for the reply."""
@@ -290,7 +290,7 @@ class ChannelRoom(PlainScoresRoom):
             if self.given.offered():
                 one = yield from self.given.recv()
                 self.scores[one.team] += one.points
-                yield always_ready
+                yield yield_now
                 self.total += one.points
             else:
                 back = yield from self.asked.recv()
@@ -394,7 +394,7 @@ class TransactionRoom(QuizRoomBase):
 
         def add(t: Transaction) -> Task:
             t.add(self.scores[team], points)
-            yield always_ready
+            yield yield_now
             t.add(self.total, points)
 
         yield from self.atomically(add)
@@ -409,7 +409,7 @@ class TransactionRoom(QuizRoomBase):
 
         def read_in_transaction(t: Transaction) -> Task:
             scores = tuple(map(t.get, self.scores))
-            yield always_ready
+            yield yield_now
             readings.append(ScoreSnapshot(scores, t.get(self.total)))
 
         yield from self.atomically(read_in_transaction)

@@ -30,7 +30,7 @@ from cluster.experiments.pairs.concurrency import (
     Task,
     TransactionRoom,
     UnguardedRoom,
-    always_ready,
+    yield_now,
 )
 from cluster.experiments.pairs.model import (
     ExperimentDefinition,
@@ -135,7 +135,7 @@ def run_room_workload(room_factory: Callable[[], QuizRoomBase], seed: int) -> Ro
 def _run_in_sequence(tasks: Iterable[Task]) -> Task:
     """Run tasks in sequence, and let other tasks run before each one."""
     for task in tasks:
-        yield always_ready
+        yield yield_now
         yield from task
 
 

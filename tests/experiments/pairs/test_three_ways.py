@@ -19,7 +19,7 @@ from cluster.experiments.pairs.concurrency import (
     TransactionRoom,
     UnguardedRoom,
     VersionedNumber,
-    always_ready,
+    yield_now,
 )
 from cluster.experiments.pairs.model import run_experiment
 from cluster.experiments.pairs.three_ways import (
@@ -110,7 +110,7 @@ def test_uncommitted_writes_are_visible_only_to_their_transaction() -> None:
 def test_endless_task_is_an_error_and_a_blocked_task_is_not() -> None:
     def restless() -> Task:
         while True:
-            yield always_ready
+            yield yield_now
 
     def waiting() -> Task:
         yield lambda: False
