@@ -94,14 +94,15 @@ class BeamNetwork(LabNetworkFaults):
 
     async def _get_or_open_port(self, listener_id: object, handler: _Handler) -> int:
         async def serve(reader: StreamReader, writer: StreamWriter) -> None:
-            with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
+            with suppress(OSError, asyncio.IncompleteReadError):
                 await handler(reader, writer)
 
         def accept(reader: StreamReader, writer: StreamWriter) -> None:
-            self._connections.spawn(serve(reader, writer))
+            task = self._connections.spawn(serve(reader, writer))
+            task.add_done_callback(lambda _: writer.close())  # Runs even if the task never starts.
 
         if listener_id not in self._ports:
-            server = await asyncio.start_server(accept, LOOPBACK, 0)
+            server = await asyncio.start_server(accept, LOOPBACK, 0)  # noqa: TID251
             self._servers.append(server)
             self._ports[listener_id] = server.sockets[0].getsockname()[1]
         return self._ports[listener_id]
