@@ -29,6 +29,7 @@ from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import RingTable
 from cluster.values.versions import Sibling, Versions
 from cluster.wire import Deframer, decode, encode_frame
+from tests.loopback import TcpServer, never_respond
 from tests.runtime.soon import soon
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -56,7 +57,6 @@ class Server:
                 assert isinstance(call, ClientCall)
                 self.calls.append(call)
                 self.answer(writer, call)
-        writer.close()
 
     def answer(self, writer: asyncio.StreamWriter, call: ClientCall) -> None:
         response = self.say(call)
@@ -73,14 +73,9 @@ class Server:
 @asynccontextmanager
 async def server(say: Say, port: int = 0) -> AsyncGenerator[Server]:
     made = Server(say)
-    listening = await asyncio.start_server(made.serve, "127.0.0.1", port)
-    made.address = Address(f"127.0.0.1:{listening.sockets[0].getsockname()[1]}")
-    try:
+    async with TcpServer(made.serve, port=port) as listening:
+        made.address = Address(listening.address)
         yield made
-    finally:
-        listening.close()
-        made.hang_up()
-        await asyncio.sleep(0.01)
 
 
 def fine(call: ClientCall) -> WriteResponse | ReadResponse:
@@ -139,13 +134,11 @@ async def test_client_disconnects_from_a_node_that_sends_no_handshake(
 
     async def keep_silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(ConnectionError):
-            while await reader.read(65_536):
-                pass
-        writer.close()
+            await never_respond(reader, writer)
         hung_up.set()
 
-    async with await asyncio.start_server(keep_silent, "127.0.0.1", 0) as listening:
-        address = Address(f"127.0.0.1:{listening.sockets[0].getsockname()[1]}")
+    async with TcpServer(keep_silent) as listening:
+        address = Address(listening.address)
         client = PeerClient(address, ring=Keyring(tmp_path / "secret"))
         answer = await client.get(b"k")
         assert isinstance(answer, Refusal)

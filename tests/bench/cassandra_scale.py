@@ -47,7 +47,7 @@ async def measure(size: int, tokens: int, rounds: int, plan: Path) -> list[tuple
             bare = ("-m", "tests.bench.bare.cassandra_client", str(cluster.port), str(plan))
             times.append((ours, await cpu_s(*bare)))
     finally:
-        cluster.close()
+        await cluster.close()
     return times
 
 

@@ -162,7 +162,7 @@ class LoopbackCluster(SupervisedCluster):
                     await loop.create_datagram_endpoint(
                         partial(_DatagramRelay, target, senders), relay
                     )
-                    server = await asyncio.start_server(partial(self._relay, target), *relay)
+                    server = await asyncio.start_server(partial(self._relay, target), *relay)  # noqa: TID251
                     tasks.create_task(server.serve_forever())
                     tasks.create_task(self._apply_partitions(name, client))
                 tasks.create_task(self._reset_connections())

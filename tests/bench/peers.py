@@ -16,7 +16,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import shutil
-import socket
 import sys
 import tempfile
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
@@ -28,6 +27,7 @@ import aiohttp
 
 from cluster.runtime.process import kill_child
 from tests.bench.figures import figure
+from tests.loopback import free_ports
 
 AGENTS = 5
 NODES = 3
@@ -37,14 +37,6 @@ TRY_S = 0.25
 """Seconds after which a client without a response tries the next node."""
 WATCHED_S = 6.0
 """Seconds to keep measuring after the kill. etcd elects a leader in 1 to 2 seconds."""
-
-
-def free_ports(number: int) -> list[int]:
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in range(number)]
-    ports = [each.getsockname()[1] for each in held]
-    for each in held:
-        each.close()
-    return ports
 
 
 # --- Serf -----------------------------------------------------------------------------------------

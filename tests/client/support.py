@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import masterless
+from tests.loopback import TcpServer
 
 ROOT = Path(__file__).parents[2]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
@@ -51,10 +52,9 @@ async def raw_server(response: bytes = b"") -> AsyncGenerator[tuple[str, list[by
         if length := re.search(rb"(?i)content-length: (\d+)", head):
             await reader.readexactly(int(length[1]))
         writer.write(response)
-        writer.close()
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
-        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}", requests
+    async with TcpServer(serve) as server:
+        yield server.address, requests
 
 
 class ThreadedClient:

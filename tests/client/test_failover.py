@@ -22,6 +22,7 @@ from masterless import AsyncClient, Client, OutcomeUnknownError, RequestError, S
 from tests.api.certificates import certificate
 from tests.api.fake_node import FakeNode, window
 from tests.client.support import ThreadedClient, raw_server, refusing_address
+from tests.loopback import TcpServer, never_respond
 
 WRITTEN = WriteResponse("ok", (NodeId("n1"),), 1, {"n1.1.1": 1}, 1)
 MAYBE = WriteResponse("maybe written", (), 0, {}, 0, "timeout")
@@ -206,20 +207,19 @@ def test_unexpected_status_of_a_node_is_not_a_foreign_server() -> None:
 
 
 async def test_closing_a_client_during_a_write_reports_an_unknown_outcome(connect: Any) -> None:
-    arrived = asyncio.Queue[asyncio.StreamWriter]()
+    arrived = asyncio.Event()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
-        arrived.put_nowait(writer)
+        arrived.set()
+        await never_respond(reader, writer)
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
-        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        async with connect([address, address]) as client:
+    async with TcpServer(serve) as server:
+        async with connect([server.address] * 2) as client:
             writing = asyncio.ensure_future(client.put("k", b"v", context=""))
-            writer = await arrived.get()
+            await arrived.wait()
         with pytest.raises(OutcomeUnknownError):
             await writing
-        writer.close()
 
 
 async def test_cancelled_calls_give_up_their_turn() -> None:
@@ -238,10 +238,10 @@ async def test_time_in_the_queue_is_not_part_of_the_timeout() -> None:
         await reader.readuntil(b"\r\n\r\n")
         await asyncio.sleep(0.5)
         writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
-        writer.close()
 
-    server = await asyncio.start_server(serve, "127.0.0.1", 0, backlog=256)
-    address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-    async with server, AsyncClient(address, timeout=4) as client:
+    async with (
+        TcpServer(serve, backlog=256) as server,
+        AsyncClient(server.address, timeout=4) as client,
+    ):
         replies = await asyncio.gather(*(client.request("GET", "/") for _ in range(1_000)))
     assert {reply.status for reply in replies} == {200}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -17,6 +17,7 @@ from cluster.messages import BroadcastItem
 from masterless import AsyncClient, Client, RequestError
 from tests.api.certificates import certificate
 from tests.api.fake_node import N1, FakeNode, window
+from tests.loopback import TcpServer
 
 
 @asynccontextmanager
@@ -112,12 +113,10 @@ async def silent_stream(head: bytes) -> AsyncGenerator[str]:
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n" + head + b"\r\n")
-        with closing(writer):
-            await reader.read()
+        await reader.read()
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
-        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        await asyncio.sleep(0.05)
+    async with TcpServer(serve) as server:
+        yield server.address
 
 
 @pytest.mark.slow

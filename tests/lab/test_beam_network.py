@@ -16,6 +16,7 @@ from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.values.members import NodeId
+from tests.loopback import TcpServer
 
 A, B = NodeId("n1@host"), NodeId("n2@host")
 Stream = tuple[StreamReader, StreamWriter]
@@ -49,15 +50,20 @@ async def link(tmp_path: Path) -> AsyncIterator[Link]:
     nodes.create_node()
     network = BeamNetwork(nodes, LabFactEmitter(lambda _fact: None), UndoStack())
     accepted: asyncio.Queue[Stream] = asyncio.Queue()
-    server = await asyncio.start_server(lambda *s: accepted.put_nowait(s), "127.0.0.1", 0)
-    port = server.sockets[0].getsockname()[1].to_bytes(2)
+
+    async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        accepted.put_nowait((reader, writer))
+        await writer.wait_closed()
+
+    server = await TcpServer(accept).start()
+    port = server.port.to_bytes(2)
     registration = await request(await network.epmd_port(B), b"x" + port + b"M\0\0\6\0\5\0\2n2\0\0")
     await registration[0].readexactly(6)
     lookup = await request(await network.epmd_port(A), b"zn2")
     a = await asyncio.open_connection("127.0.0.1", int.from_bytes((await lookup[0].read())[2:4]))
     b = await accepted.get()
     yield Link(network, a, b)
-    server.close()
+    await server.stop()
     for _, writer in (registration, lookup, a, b):
         writer.close()
     await network.close()

@@ -162,7 +162,7 @@ class _Kubelet:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(_FILES / "apiserver.crt", _FILES / "apiserver.key")
         loop = asyncio.new_event_loop()
-        loop.run_until_complete(asyncio.start_server(self._serve, "127.0.0.1", _KUBELET_PORT, ssl=tls))  # fmt: skip
+        loop.run_until_complete(asyncio.start_server(self._serve, "127.0.0.1", _KUBELET_PORT, ssl=tls))  # noqa: TID251  # fmt: skip
         Thread(target=loop.run_forever, daemon=True).start()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

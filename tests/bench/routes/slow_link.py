@@ -17,7 +17,7 @@ SLOW_ROUTE: Final = f"ssh://bastion:{SLOW_PORT}"
 def start_slow_link() -> None:
     """Relay `SLOW_PORT` to the `sshd` until the process exits."""
     loop = asyncio.new_event_loop()
-    loop.run_until_complete(asyncio.start_server(_relay, BASTION, SLOW_PORT))
+    loop.run_until_complete(asyncio.start_server(_relay, BASTION, SLOW_PORT))  # noqa: TID251
     Thread(target=loop.run_forever, daemon=True).start()
 
 

@@ -25,6 +25,7 @@ from cluster.runtime.network.stream import FramedStream
 from cluster.values.members import Address, NodeId
 from cluster.values.versions import EMPTY
 from cluster.wire import LENGTH_BYTES, encode_frame
+from tests.loopback import TcpServer, never_respond
 from tests.runtime.failures import raises_kind
 from tests.runtime.network.linked_nodes import exchanges, ping, raw
 from tests.runtime.soon import soon
@@ -311,17 +312,15 @@ class SilentPeer:
         if self._answers:
             hello = Hello(self.address, answers=True)
             writer.write(encode_frame(Packet("test", NodeId("n9"), 1, 0, 0, False, hello)))
-        while await reader.read(65_536):
-            pass
-        writer.close()
+        await never_respond(reader, writer)
 
     async def __aenter__(self) -> SilentPeer:
-        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
-        self.address = addresses.bound_address(self._server.sockets[0])
+        self._server = await TcpServer(self._serve).start()
+        self.address = Address(self._server.address)
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._server.close()
+        await self._server.stop()
 
 
 @pytest.mark.usefixtures("short_deadlines")

@@ -9,7 +9,7 @@ import socket
 import ssl
 import sys
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import suppress
 from pathlib import Path
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from threading import Thread
@@ -20,6 +20,7 @@ import masterless
 from cluster.client.routing import current_route
 from cluster.values.members import NodeId
 from tests.api.certificates import certificate
+from tests.tui.engines.cassandra.large import LargeCluster
 from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
 from tui.cli import settings
 from tui.routes.diagnostics import SshLogParser
@@ -108,11 +109,14 @@ def test_wait_limits_a_login_that_hangs(tmp_path: Path, monkeypatch, capsys) -> 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
 async def test_mapping_to_another_member_is_named() -> None:
-    cluster = pytest.importorskip("tests.tui.engines.cassandra.large").LargeCluster(3, 1)
+    cluster = LargeCluster(3, 1)
     first, _, third = cluster.hosts
     await cluster.start()
-    with closing(cluster), open_route(parse_route(None, [f"{third}={first}"])):
-        view = (await read_cluster(cluster.address)).view
+    try:
+        with open_route(parse_route(None, [f"{third}={first}"])):
+            view = (await read_cluster(cluster.address)).view
+    finally:
+        await cluster.close()
     text = verdict(view, view.at).text
     assert text.startswith(f"Unverified: could not check health on {third}: ")
     assert f"leads to {first}; correct --map" in text

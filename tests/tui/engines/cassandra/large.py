@@ -7,12 +7,11 @@ import json
 import re
 import ssl
 from collections.abc import Iterator
-from contextlib import suppress
 from random import Random
 
 from cluster.runtime import clock
+from tests.loopback import TcpServer, free_port
 from tests.tui.engines.cassandra.recorded import HEADER, QUERY, READY, RESULT, frame, result_body
-from tests.tui.engines.redis.servers import free_port
 
 
 class LargeCluster:
@@ -34,16 +33,16 @@ class LargeCluster:
         }
         self._racks = {host: f"r{number % 3}" for number, host in enumerate(self.hosts)}
         self._encoded: dict[tuple[str, int], dict[str, bytes]] = {}
-        self._server: asyncio.Server | None = None
+        self._server: TcpServer | None = None
 
     async def start(self, *closed: str, tls: ssl.SSLContext | None = None) -> None:
         """Start listening for clients on every host that is not listed in `closed`."""
         hosts = [host for host in self.hosts if host not in closed]
-        self._server = await asyncio.start_server(self._serve, hosts, self.port, ssl=tls)
+        self._server = await TcpServer(self._serve, hosts, self.port, ssl=tls).start()
 
-    def close(self) -> None:
+    async def close(self) -> None:
         if self._server is not None:
-            self._server.close()
+            await self._server.stop()
 
     def reply(self, host: str, statement: str) -> bytes:
         """Return the body of a node's reply."""
@@ -87,17 +86,15 @@ class LargeCluster:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host = writer.get_extra_info("sockname")[0]
-        with suppress(OSError, asyncio.IncompleteReadError):
-            while True:
-                _, _, stream, opcode, length = HEADER.unpack(await reader.readexactly(HEADER.size))
-                body = await reader.readexactly(length)
-                if opcode != QUERY:
-                    writer.write(frame(stream, READY, b""))
-                    continue
-                statement = body[4 : 4 + int.from_bytes(body[:4])].decode()
-                self.queries.append((host, statement))
-                writer.write(frame(stream, RESULT, self.reply(host, statement)))
-        writer.transport.abort()
+        while True:
+            _, _, stream, opcode, length = HEADER.unpack(await reader.readexactly(HEADER.size))
+            body = await reader.readexactly(length)
+            if opcode != QUERY:
+                writer.write(frame(stream, READY, b""))
+                continue
+            statement = body[4 : 4 + int.from_bytes(body[:4])].decode()
+            self.queries.append((host, statement))
+            writer.write(frame(stream, RESULT, self.reply(host, statement)))
 
 
 def _table(statement: str) -> str:

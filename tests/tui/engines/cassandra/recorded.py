@@ -12,7 +12,7 @@ import json
 import re
 import ssl
 import struct
-from contextlib import suppress
+from collections import defaultdict
 from functools import partial
 from pathlib import Path
 from socket import inet_aton
@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from cluster.runtime import clock
-from tests.tui.engines.redis.servers import free_port
+from tests.loopback import TcpServer, free_port
 from tests.tui.engines.scenario import Observation, reschedule
 from tui.cli.text.status_report import build_status
 from tui.engines.cassandra.adapter import CassandraAdapter, open_engine
@@ -87,8 +87,8 @@ class Recorded:
         self.view = ClusterView()
         self.at = self._began = 0
         self.load(case)
-        self._ports: dict[str, int] = {}
-        self._servers: dict[str, asyncio.Server] = {}
+        self._ports = defaultdict[str, int](free_port)
+        self._servers: dict[str, TcpServer] = {}
         self._clients: dict[asyncio.StreamWriter, str] = {}
         self._differ = PollDiffer(1)
         self._adapter: CassandraAdapter | None = None
@@ -117,7 +117,7 @@ class Recorded:
             tables["beating"] = [name for name in tables["beating"] if name != member]
 
     def port(self, node: str) -> int:
-        return self._ports.setdefault(node, free_port())
+        return self._ports[node]
 
     def push(self, change: str, member: str, *nodes: str) -> None:
         """Send a STATUS_CHANGE event about `member` from `nodes` (default: all nodes)."""
@@ -130,15 +130,15 @@ class Recorded:
         self, node: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         self._clients[writer] = node
-        with suppress(OSError, asyncio.IncompleteReadError):
+        try:
             while True:
                 _, _, stream, opcode, length = HEADER.unpack(await reader.readexactly(HEADER.size))
                 body = await reader.readexactly(length)
                 self.requests.append((opcode, body))
                 if not any(table.encode() in body for table in self.unanswered):
                     writer.write(frame(stream, *self._respond(node, opcode, body)))
-        del self._clients[writer]
-        writer.transport.abort()
+        finally:
+            del self._clients[writer]
 
     def _respond(self, node: str, opcode: int, body: bytes) -> tuple[int, bytes]:
         if opcode == STARTUP:
@@ -171,13 +171,11 @@ class Recorded:
 
     async def _update_servers(self) -> None:
         for node in self.nodes.keys() - self._servers.keys():
-            self._servers[node] = await asyncio.start_server(
-                partial(self._serve, node), "127.0.0.1", self.port(node), ssl=self.tls
-            )
+            self._servers[node] = await TcpServer(
+                partial(self._serve, node), port=self.port(node), ssl=self.tls
+            ).start()
         for node in self._servers.keys() - self.nodes.keys():
-            self._servers.pop(node).close()
-            for writer in [writer for writer, name in self._clients.items() if name == node]:
-                writer.transport.abort()
+            await self._servers.pop(node).stop()
 
     async def look(self, seconds: int = 1) -> Observation:
         """Poll once per second of virtual time, and return the last state."""
@@ -199,5 +197,3 @@ class Recorded:
             await self._adapter.close()
         self.nodes = {}
         await self._update_servers()
-        while self._clients:  # noqa: ASYNC110
-            await asyncio.sleep(0)

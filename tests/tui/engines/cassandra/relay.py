@@ -6,6 +6,9 @@ import asyncio
 import socket
 import threading
 from contextlib import suppress
+from functools import partial
+
+from tests.loopback import TcpServer
 
 HANDSHAKE_BYTES = 13
 """Length of the start of an internode handshake. Its last four bytes are the sender's address."""
@@ -20,19 +23,14 @@ class Relay:
         self.port = port
         self.isolated: set[str] = set()
         """Broadcast addresses whose traffic is held back until they are removed from the set."""
-        self._servers: list[asyncio.Server] = []
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._servers: list[TcpServer] = []
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
 
     def add(self, broadcast: str, listen: str) -> None:
-        def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            task = asyncio.create_task(self._forward(reader, writer, broadcast, listen))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-
-        start = asyncio.start_server(accept, broadcast, self.port)
+        forward = partial(self._forward, target=broadcast, listen=listen)
+        start = TcpServer(forward, broadcast, self.port).start()
         self._servers.append(asyncio.run_coroutine_threadsafe(start, self._loop).result())
 
     async def _forward(
@@ -50,27 +48,18 @@ class Relay:
                     await sink.drain()
             sink.close()
 
+        first = await reader.readexactly(HANDSHAKE_BYTES)
+        ends = {target, socket.inet_ntoa(first[-4:])}
+        node_reader, node_writer = await asyncio.open_connection(listen, self.port)
         try:
-            with suppress(OSError, asyncio.IncompleteReadError):
-                first = await reader.readexactly(HANDSHAKE_BYTES)
-                ends = {target, socket.inet_ntoa(first[-4:])}
-                node_reader, node_writer = await asyncio.open_connection(listen, self.port)
-                try:
-                    await asyncio.gather(
-                        copy(reader, node_writer, first), copy(node_reader, writer, b"")
-                    )
-                finally:
-                    node_writer.close()
+            await asyncio.gather(copy(reader, node_writer, first), copy(node_reader, writer, b""))
         finally:
-            writer.close()
+            node_writer.transport.abort()
 
     def close(self) -> None:
         async def stop() -> None:
             for server in self._servers:
-                server.close()
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+                await server.stop()
             await asyncio.sleep(0)
 
         asyncio.run_coroutine_threadsafe(stop(), self._loop).result()

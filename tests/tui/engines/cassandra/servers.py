@@ -18,8 +18,8 @@ from random import Random
 
 import yaml
 
+from tests.loopback import free_port
 from tests.tui.engines.cassandra.relay import Relay
-from tests.tui.engines.redis.servers import free_port
 
 
 def _has_jdk_17() -> bool:

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.loopback import TcpServer, free_port, never_respond
+
 pytest.importorskip("cassandra")
 
 from cluster.values.members import Address, MemberState, NodeId
@@ -18,7 +20,6 @@ from tests.tui.engines.cassandra import scenarios
 from tests.tui.engines.cassandra.large import LargeCluster
 from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER, STARTUP, Recorded
 from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
-from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
 from tui.cli.text.status_report import build_status
 from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter, open_engine
@@ -432,7 +433,7 @@ async def test_large_cluster_is_verified_with_few_member_lists(
     try:
         result = await read_cluster(large.address)
     finally:
-        large.close()
+        await large.close()
     assert {host for host, _ in large.queries} == {*large.hosts} - {*closed}
     assert len({host for host, text in large.queries if "peers_v2" in text}) == 16
     assert build_status(result.view, result.at).verified
@@ -456,7 +457,7 @@ async def test_peers_are_read_at_a_separate_tls_port(tmp_path: Path) -> None:
         poll = await adapter.look(0)
         await adapter.close()
     finally:
-        cluster.close()
+        await cluster.close()
     assert sorted(poll.rows) == cluster.hosts
 
 
@@ -502,16 +503,11 @@ async def test_empty_password_is_not_sent(
 
 
 async def test_other_server_is_recognized() -> None:
-    def respond(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
-        writers.append(writer)
+        await never_respond(reader, writer)
 
-    writers: list[asyncio.StreamWriter] = []
-    async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
-        result = await read_cluster(
-            f"cassandra://127.0.0.1:{server.sockets[0].getsockname()[1]}", 0
-        )
-        for writer in writers:
-            writer.close()
+    async with TcpServer(respond) as server:
+        result = await read_cluster(f"cassandra://{server.address}", 0)
     assert result.failure is not None
     assert result.failure.kind == "wrong-protocol"

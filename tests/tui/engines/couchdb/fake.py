@@ -18,7 +18,7 @@ import pytest
 from aiohttp import web
 
 from cluster.values.members import NodeId
-from tests.tui.engines.redis.servers import free_port
+from tests.loopback import free_port
 
 RECORDED: Final = json.loads(Path(__file__).with_name("replies.json").read_text("utf-8"))
 PASSWORD: Final = "for-tests"

@@ -13,7 +13,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 from time import monotonic
 from typing import Any, Final
@@ -23,8 +23,8 @@ from yarl import URL
 
 from cluster.values.members import NodeId
 from tests.api.certificates import certificate
+from tests.loopback import TcpServer, free_port
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, PASSWORD
-from tests.tui.engines.redis.servers import free_port
 
 SERVER: Final = shutil.which("couchdb")
 MISSING: Final = "CouchDB is not installed (conda-forge has the package couchdb)"
@@ -90,7 +90,7 @@ class RealCluster:
         self._hosts = [host_of(name) for name in (C1, C2, C3, C4, C5)]
         self.cert, self._key = certificate(folder, hosts=self._hosts)
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        self._proxy: asyncio.Server | None = None
+        self._proxy: TcpServer | None = None
         self._side: set[str] = set()
         self._links: dict[asyncio.StreamWriter, tuple[str, str]] = {}
 
@@ -126,7 +126,7 @@ class RealCluster:
         self._spawn(
             "epmd", [epmd, "-port", str(self._epmd_port), "-address", ",".join(self._hosts)]
         )
-        self._proxy = await asyncio.start_server(self._forward, self._hosts, self._node_port)
+        self._proxy = await TcpServer(self._forward, self._hosts, self._node_port).start()
         await self.start(C1, C2, C3, C4)
         for name in (C2, C3, C4):
             await self.call(C1, "PUT", f"/_node/_local/_nodes/{name}", {})
@@ -207,22 +207,15 @@ class RealCluster:
             if not self._is_cut(source, target):
                 backend = target.replace("127.0.0.", "127.0.1.")
                 replies, requests = await asyncio.open_connection(backend, self._node_port)
-                await asyncio.gather(_copy(reader, requests), _copy(replies, writer))
-        except OSError:
-            pass  # The target node is down.
+                with closing(requests):
+                    await asyncio.gather(_copy(reader, requests), _copy(replies, writer))
         finally:
             del self._links[writer]
-            writer.close()
 
     async def close(self) -> None:
         self.kill(*self._processes)
         if self._proxy is not None:
-            self._proxy.close()
-
-        async def drained() -> bool:
-            return not self._links
-
-        await eventually(drained, 10)
+            await self._proxy.stop()
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -6,13 +6,14 @@ import asyncio
 import os
 import secrets
 import shutil
-import socket
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from time import monotonic
 from typing import Final
+
+from tests.loopback import free_port
 
 HOST: Final = "127.0.0.1"
 ERLANG: Final = shutil.which("erl") is not None and shutil.which("epmd") is not None
@@ -79,9 +80,7 @@ class Beams:
         self.cookie = secrets.token_hex(12)
         self.cookie_file = home / "cookie"
         self.cookie_file.write_text(f"{self.cookie}\n")
-        with socket.socket() as probe:
-            probe.bind((HOST, 0))
-            self.epmd = int(probe.getsockname()[1])
+        self.epmd = free_port()
         self._processes: list[Process] = []
 
     def address(self, *names: str) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import socket
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -21,11 +20,6 @@ from tui.engines.erlang.adapter import ErlangAdapter, open_engine
 
 _ERL: Final = shutil.which("erl")
 HAS_TLS: Final = _ERL is not None and any(Path(_ERL).resolve().parents[1].glob("lib/ssl-*"))
-
-
-def free_port() -> int:
-    with socket.create_server((HOST, 0)) as probe:
-        return int(probe.getsockname()[1])
 
 
 async def start_node(cluster: Beams, name: str, *options: str) -> Beam:

@@ -9,6 +9,7 @@ from hashlib import md5
 from struct import pack, unpack_from
 from typing import Final
 
+from tests.loopback import TcpServer
 from tui.engines.erlang.dist.handshake import FLAGS, PUBLISHED
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term, decode_term, encode_term
 
@@ -104,19 +105,16 @@ class Fake:
             writer.write(b"w\x00" + numbers + bytes(4))
         else:
             writer.write(b"w\x01")
-        writer.close()
 
     async def met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle a connection to the node."""
         if self.full:
-            writer.close()
             return
         try:
             if await self._welcome(reader, writer):
                 await self._serve(reader, writer)
         except asyncio.IncompleteReadError:
             self.hung_up += 1
-        writer.close()
 
     async def _welcome(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
         async def message() -> bytes:
@@ -190,12 +188,6 @@ class Fake:
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[Fake]:
         """Run the fake node and its port mapper until the `async with` block exits."""
-        mapper = await asyncio.start_server(self.mapped, HOST, 0)
-        node = await asyncio.start_server(self.met, HOST, 0)
-        self.epmd = mapper.sockets[0].getsockname()[1]
-        self._port = node.sockets[0].getsockname()[1]
-        try:
+        async with TcpServer(self.mapped) as mapper, TcpServer(self.met) as node:
+            self.epmd, self._port = mapper.port, node.port
             yield self
-        finally:
-            mapper.close()
-            node.close()

@@ -13,6 +13,7 @@ from time import monotonic
 import pytest
 
 from cluster.values.members import MemberState, NodeId
+from tests.loopback import TcpServer
 from tests.tui.engines.erlang.dist.test_terms import ZOO
 from tests.tui.engines.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
 from tests.tui.engines.erlang.fake import COOKIE, REFUSED, Call, Fake, plain
@@ -81,11 +82,15 @@ def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> N
 
 async def test_node_receives_only_allowed_calls() -> None:
     async with Fake(NAME, plain(NAME, OTHER)).up() as fake, watched(fake) as adapter:
-        poll = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
+        expected = {
+            ("erl_eval", "expr", 2),
+            ("mnesia", "system_info", 1),
+            ("global", "whereis_name", 1),
+        }
+        poll = await until(adapter, lambda poll: NAME in poll.rows and kinds(fake) >= expected)
         assert re.findall(r"[\d.]+", poll.rows[NodeId(NAME)].engine) == ["27", "15.0"]
         assert fake.others == []
         assert all(is_call_allowed(RemoteCall(*call)) for call in fake.calls)
-        assert kinds(fake) >= {("mnesia", "system_info", 1), ("global", "whereis_name", 1)}
         assert not fake.flags[0] & PUBLISHED, "hidden"
         assert poll.failures == {OTHER: "unreachable"}
     assert COOKIE not in str(fake.calls)
@@ -108,7 +113,9 @@ async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() 
                 return calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake, NAME, OTHER) as adapter:
-        poll = await until(adapter, lambda poll: len(poll.rows[NodeId(NAME)].opinions) > 2)
+        poll = await until(
+            adapter, lambda poll: any(len(row.opinions) > 2 for row in poll.rows.values())
+        )
         held = {name: held.state for name, held in poll.rows[NodeId(NAME)].opinions.items()}
         assert held == {
             NodeId(NAME): MemberState.ALIVE,
@@ -139,8 +146,8 @@ async def test_rejected_cookie_is_sent_again_only_after_a_restart() -> None:
         for _ in range(3):
             await node.poll()
         assert (node.other_cookie, fake.cookie_attempts) == (True, 1)
-        async with await asyncio.start_server(fake.met, "127.0.0.1", 0) as restarted:
-            fake._port = restarted.sockets[0].getsockname()[1]
+        async with TcpServer(fake.met) as restarted:
+            fake._port = restarted.port
             await node.poll()
         assert fake.cookie_attempts == 2
 

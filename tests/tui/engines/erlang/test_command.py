@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.loopback import TcpServer, never_respond
 from tests.tui.engines.erlang.fake import COOKIE, Call, Fake, plain
 from tui.engines.erlang.dist.terms import Atom, Term
 
@@ -157,16 +158,9 @@ async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 async def test_unresponsive_port_mapper_prints_one_error_line(cookie_file: str) -> None:
-    async def mute(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while await reader.read(100):
-            pass
-        writer.close()
-
-    server = await asyncio.start_server(mute, "127.0.0.1", 0)
-    port = server.sockets[0].getsockname()[1]
-    address = f"erlang://{NAME}?epmd={port}"
-    code, out, wrong = await run("status", address, "--cookie", cookie_file)
-    server.close()
+    async with TcpServer(never_respond) as server:
+        address = f"erlang://{NAME}?epmd={server.port}"
+        code, out, wrong = await run("status", address, "--cookie", cookie_file)
     assert (code, out) == (3, "")
-    assert f"127.0.0.1:{port} " in wrong
+    assert f"{server.address} " in wrong
     assert "Connection refused" not in wrong

@@ -8,8 +8,9 @@ from random import Random
 
 import pytest
 
+from tests.loopback import free_port
 from tests.tui.engines.erlang.beams import ERLANG, beams
-from tests.tui.engines.erlang.connecting import HAS_TLS, free_port, issue, opened, start_node
+from tests.tui.engines.erlang.connecting import HAS_TLS, issue, opened, start_node
 from tests.tui.engines.erlang.fake import Fake, plain
 from tests.tui.engines.erlang.polling import NAME, until, watched
 from tui.engines.erlang.dist.identity import POOL_SIZE, cycle_caller_identities

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import re
 import sys
+from collections import defaultdict
 from pathlib import Path
 from urllib.request import Request, urlopen
 
@@ -17,7 +18,7 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from tests.tui.engines.redis.servers import free_port
+from tests.loopback import free_port
 from tests.tui.engines.scenario import Observation, reschedule
 from tui.cli.text.status_report import Status, build_status
 from tui.engines.etcd import adapter as etcd
@@ -58,7 +59,7 @@ class Recorded:
         self.observations: list[Observation] = []
         self.view = ClusterView()
         self.unsettled = False
-        self._ports: dict[str, int] = {}
+        self._ports = defaultdict[str, int](free_port)
         """The port on which the mock server listens, for each port in the recorded data."""
         self._sites: dict[str, web.AppRunner] = {}
         self._differ = PollDiffer(1)
@@ -72,7 +73,7 @@ class Recorded:
         reschedule(patch, etcd.EtcdAdapter, retry_s=0, patience_s=5)
 
     def port(self, recorded: str) -> int:
-        return self._ports.setdefault(recorded, free_port())
+        return self._ports[recorded]
 
     async def play(self, name: str = "") -> None:
         """Start the mock servers. If `name` is given, they replay that recording."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from tests.tui.engines.redis.servers import free_port
+from tests.loopback import free_port
 
 SERVER: Final = shutil.which("etcd")
 MISSING: Final = "Debian's etcd-server is not installed"

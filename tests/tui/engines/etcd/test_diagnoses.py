@@ -17,6 +17,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from cluster.values.members import Address
+from tests.loopback import TcpServer
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, id_of, kill, part, shorten
 from tests.tui.engines.etcd.servers import SERVER, Members
@@ -226,12 +227,10 @@ async def test_port_without_the_gateway_is_identified(
     async def send_settings(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"\0\0\6\4\0\0\0\0\0\0\5\0\0\x40\0")
         await reader.read(4_096)
-        writer.close()
 
     async with AsyncExitStack() as stack:
         if paths is None:
-            server = await asyncio.start_server(send_settings, "127.0.0.1")
-            port = (await stack.enter_async_context(server)).sockets[0].getsockname()[1]
+            port = (await stack.enter_async_context(TcpServer(send_settings))).port
         else:
             app = web.Application()
             app.add_routes([web.get(path, respond) for path in paths])

@@ -11,11 +11,11 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from cluster.values.members import Address, MemberState, NodeId
+from tests.loopback import free_port
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import START, Recorded
 from tests.tui.engines.etcd.scenarios import AT_N3, shorten
 from tests.tui.engines.etcd.servers import MISSING, SERVER, Members
-from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollError

@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from functools import partial
 
+from tests.loopback import TcpServer
 from tui.engines.redis.connection import ReplyParser
 
 SLOTS = 16_384
@@ -20,16 +21,16 @@ class LargeCluster:
         self.commands = Counter[str]()
         self.extra_info: dict[int, str] = {}
         """Further `INFO` fields, by node number."""
-        self.servers: list[asyncio.Server] = []
+        self.servers: list[TcpServer] = []
         self._lines = ""
 
     async def __aenter__(self) -> LargeCluster:
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 2 * self.size), hard))
         for number in range(self.size):
-            server = await asyncio.start_server(partial(self._serve, number), "127.0.0.1", 0)
+            server = await TcpServer(partial(self._serve, number)).start()
             self.servers.append(server)
-            self.ports.append(server.sockets[0].getsockname()[1])
+            self.ports.append(server.port)
         self._lines = "".join(
             f"{n:040x} 127.0.0.1:{port}@1 master - 0 NOW {n + 1} connected "
             f"{n * SLOTS // self.size}-{(n + 1) * SLOTS // self.size - 1}\n"
@@ -39,7 +40,7 @@ class LargeCluster:
 
     async def __aexit__(self, *_: object) -> None:
         for server in self.servers:
-            server.close()
+            await server.stop()
 
     def _reply(self, number: int, command: str) -> bytes:
         self.commands[command] += 1
@@ -62,13 +63,8 @@ class LargeCluster:
         self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         parser = ReplyParser()
-        try:
-            while data := await reader.read(65_536):
-                parser.feed(data)
-                requests, parser.replies = parser.replies, []
-                commands = (" ".join(words) for words in requests if isinstance(words, list))
-                writer.write(b"".join(self._reply(number, command) for command in commands))
-        except OSError:
-            pass
-        finally:
-            writer.close()
+        while data := await reader.read(65_536):
+            parser.feed(data)
+            requests, parser.replies = parser.replies, []
+            commands = (" ".join(words) for words in requests if isinstance(words, list))
+            writer.write(b"".join(self._reply(number, command) for command in commands))

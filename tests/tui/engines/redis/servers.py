@@ -11,6 +11,8 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Final
 
+from tests.loopback import free_port
+
 SERVER: Final = shutil.which("redis-server") or shutil.which("valkey-server")
 CLI: Final = shutil.which("redis-cli") or shutil.which("valkey-cli")
 MISSING: Final = "Debian's redis-server is not installed"
@@ -20,19 +22,6 @@ WATCHER: Final = (
 )
 """An ACL user that may run only the commands that the adapter sends."""
 PATIENCE_S: Final = 60.0
-
-
-def free_port() -> int:
-    """Return a free port whose cluster bus port is also free."""
-    while True:
-        with socket.socket() as first, socket.socket() as second:
-            first.bind(("127.0.0.1", 0))
-            port: int = first.getsockname()[1]
-            if port + 10_000 > 65_535:
-                continue
-            with suppress(OSError):
-                second.bind(("127.0.0.1", port + 10_000))
-                return port
 
 
 class Servers:

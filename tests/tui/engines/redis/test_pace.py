@@ -31,7 +31,7 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
         if fault == "out of memory":
             cluster.extra_info[900] = "used_memory:9\r\nmaxmemory:5\r\nmaxmemory_policy:noeviction"
         elif fault == "killed":
-            cluster.servers[900].close()
+            await cluster.servers[900].stop()
         view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", max_wait_s=0)
     assert (build_status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
     assert view.adapter_findings[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())

@@ -17,8 +17,8 @@ import pytest
 
 from cluster.values.members import Address, NodeId
 from tests.api.certificates import certificate
+from tests.loopback import TcpServer, free_port
 from tests.tui.engines.redis.errors import first_error
-from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import reschedule
 from tui.engines.redis.adapter import SURVEY_INTERVAL_S, RedisAdapter, open_engine
 from tui.engines.redis.client import ALLOWED, build_connection_options
@@ -75,12 +75,12 @@ class Scripted:
         """Bytes to send instead of any reply."""
 
     async def __aenter__(self) -> Scripted:
-        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
-        self.port: int = self._server.sockets[0].getsockname()[1]
+        self._server = await TcpServer(self._serve).start()
+        self.port = self._server.port
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._server.close()
+        await self._server.stop()
 
     def hang_up(self) -> None:
         """Close all client connections."""
@@ -99,10 +99,8 @@ class Scripted:
                 if self.endless and " ".join(words).startswith(self.endless):
                     await self._pour(writer)
                 writer.write(self.raw or self._answer(words))
-        except (ValueError, OSError, asyncio.IncompleteReadError):
+        except ValueError:
             pass
-        finally:
-            writer.close()
 
     async def _pour(self, writer: asyncio.StreamWriter) -> None:
         """Send a 2 GB string or an array of strings for as long as the client reads."""
@@ -389,6 +387,7 @@ async def test_links_are_requested_only_if_they_use_much_memory(link_bytes, requ
 async def test_unsupported_command_is_sent_once_per_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    reschedule(monkeypatch, RedisAdapter, patience_s=5)
     monkeypatch.setattr("tui.engines.redis.adapter.SURVEY_INTERVAL_S", 1e-6)
     lines = (
         f"{A} 127.0.0.1:PORT@1 myself,slave {B} 0 0 1 connected\n"
@@ -407,7 +406,8 @@ async def test_unsupported_command_is_sent_once_per_connection(
     assert not any(map(str.isdigit, view.nodes[NodeId(f"r{server.port}")].extras[-1][1])), "no lag"
 
 
-async def test_replication_offsets_are_polled_less_often() -> None:
+async def test_replication_offsets_are_polled_less_often(monkeypatch: pytest.MonkeyPatch) -> None:
+    reschedule(monkeypatch, RedisAdapter, patience_s=5)
     async with Scripted(OWN) as server:
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         began = monotonic()
@@ -474,12 +474,13 @@ async def test_member_that_drops_tls_handshakes_is_an_alarm(tmp_path: Path) -> N
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(cert, key)
     script = Scripted()
-    serving = await asyncio.start_server(script._serve, "127.0.0.1", 0, ssl=context)
-    full = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
-    script.port, port = (server.sockets[0].getsockname()[1] for server in (serving, full))
-    script.nodes = OWN.replace("0-16383", "1-16383")
-    script.nodes += f"{B} 127.0.0.1:{port}@1 master - 0 1795389318793 2 connected 0\n"
-    async with serving, full:
+    async with (
+        TcpServer(script._serve, ssl=context) as serving,
+        TcpServer(lambda *_: asyncio.sleep(0)) as full,
+    ):
+        script.port, port = serving.port, full.port
+        script.nodes = OWN.replace("0-16383", "1-16383")
+        script.nodes += f"{B} 127.0.0.1:{port}@1 master - 0 1795389318793 2 connected 0\n"
         adapter = open_engine("rediss", f"127.0.0.1:{script.port}?ssl_ca_certs={cert}", None)
         poll = await adapter.look(100_000)
         await adapter.close()

@@ -15,8 +15,9 @@ import pytest
 
 from cluster.facts import SnapshotTaken
 from cluster.values.members import MemberState, NodeId
+from tests.loopback import free_port
 from tests.tui.engines.redis.errors import first_error
-from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
+from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import build_status
 from tui.compat.sources import poll_once

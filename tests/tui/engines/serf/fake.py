@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager
 
 from msgspec.msgpack import encode
 
+from tests.loopback import TcpServer, never_respond
 from tui.engines.serf.replies import MSGPACK
 
 BODIES = ("handshake", "auth", "monitor", "get-coordinate")
@@ -26,10 +26,6 @@ class Agent:
         self.encrypted = False
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with closing(writer):  # The test can end before the client's disconnection arrives.
-            await self._met(reader, writer)
-
-    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         unpacker = MSGPACK.Unpacker(raw=False)
         asked: tuple[str, int] | None = None
         while data := await reader.read(65_536):
@@ -66,27 +62,12 @@ class Agent:
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[str]:
         """Start the fake agent's RPC server, and yield its address."""
-        server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
-        try:
-            yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        finally:
-            server.close()
+        async with TcpServer(self._serve) as server:
+            yield f"serf://{server.address}"
 
 
 class Deaf(Agent):
     """An agent that accepts connections and requests but never responds."""
 
-    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while await reader.read(65_536):
-            pass
-
-
-def free_ports(count: int) -> list[int]:
-    """Return `count` ports that are currently unused."""
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await never_respond(reader, writer)

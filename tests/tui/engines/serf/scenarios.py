@@ -5,13 +5,14 @@ from contextlib import AsyncExitStack
 from functools import cache
 from unittest.mock import patch
 
-from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
+from tests.loopback import free_ports
+from tests.tui.engines.serf.fake import Agent, Deaf
 from tui.engines.serf import adapter, client
 from tui.sources.polled import read_cluster
 
 
 class HttpServer(Agent):
-    async def _met(self, reader, writer):
+    async def _serve(self, reader, writer):
         await reader.read(64)
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n" * 50)
         await writer.drain()
@@ -51,11 +52,11 @@ async def _poll_only_s1(*others, closed_ports, left=(), identifiable=()):
     offset between each member's RPC port and gossip port is the same as for s1.
     """
     agent = _agent("s1", "s1", *others, states=dict.fromkeys(left, "left"))
-    agent.ports = {"s1": 30_000} | {name: port for port, name in enumerate(others, 2)}
+    agent.ports = {"s1": 60_000} | {name: port for port, name in enumerate(others, 2)}
     async with agent.up() as url:
         ports, own = free_ports(closed_ports), int(url.rpartition(":")[2])
         agent.ports |= {
-            n: 30_000 + port - own for n, port in zip(identifiable, ports, strict=False)
+            n: 60_000 + port - own for n, port in zip(identifiable, ports, strict=False)
         }
         return await read_cluster(",".join([url, *(f"127.0.0.1:{port}" for port in ports)]))
 

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.tui.engines.serf.fake import free_ports
+from tests.loopback import free_ports
 from tests.tui.engines.watcher import watching
 
 

@@ -11,7 +11,8 @@ import pytest
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
-from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
+from tests.loopback import free_ports
+from tests.tui.engines.serf.fake import Agent, Deaf
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons
 from tui.cli.commands.record import record_cluster

@@ -15,7 +15,7 @@ import pytest
 
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
 from cluster.values.members import MemberState, NodeId
-from tests.tui.engines.serf.fake import free_ports
+from tests.loopback import free_ports
 from tests.tui.sources.diagnosis import all_agree
 from tui.cli.argument_types import address
 from tui.engines.serf.client import ALLOWED

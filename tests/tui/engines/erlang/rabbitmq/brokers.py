@@ -7,8 +7,8 @@ import os
 from pathlib import Path
 from typing import Final
 
+from tests.loopback import free_port
 from tests.tui.engines.erlang.beams import HOST, Beam, Beams
-from tests.tui.engines.erlang.connecting import free_port
 
 SCRIPTS: Final = Path("/usr/lib/rabbitmq/bin")
 """Debian's directory of RabbitMQ's own scripts. Those in /usr/sbin switch to another user."""

@@ -258,7 +258,9 @@ async def test_libraries_are_read_over_a_connection() -> None:
         return others(call) if found is REFUSED else found
 
     async with Fake(A, answers).up() as fake, watched(fake) as adapter:
-        poll = await until(adapter, lambda poll: "Swarm" in dict(poll.rows[NodeId(A)].extras))
+        poll = await until(
+            adapter, lambda poll: any("Swarm" in dict(row.extras) for row in poll.rows.values())
+        )
         shown = poll.rows[NodeId(A)].extras
         assert ("Swarm", "2 names, 1 here: worker:c:2") in shown
         assert any(text.endswith("libring)") for _, text in shown)
