@@ -197,7 +197,7 @@ class Key(RuleBasedStateMachine):
         assert self.read() == sum(self.added.values())
 
     @invariant()
-    def nobody_sees_more_or_less_than_it_knows(self) -> None:
+    def each_replica_counts_the_increments_that_it_has_seen(self) -> None:
         for at in range(REPLICAS):
             found = type_and_value(self.held[at])
             assert (found[1] if found else 0) == sum(self.added[n] for n in self.knows[at])
@@ -222,7 +222,7 @@ class KeyWithDeletes(Key):
         assert unseen <= self.read() <= sum(self.added.values())
 
     @invariant()
-    def nobody_sees_more_or_less_than_it_knows(self) -> None:
+    def each_replica_counts_the_increments_that_it_has_seen(self) -> None:
         return
 
 
@@ -235,7 +235,11 @@ TestADeleteLosesNothingUnseen.settings = TestACounterIsExact.settings
 
 
 class SetKey(RuleBasedStateMachine):
-    """A model of an observed-remove set: a removal deletes only the additions that it has seen."""
+    """A model of an observed-remove set: a removal deletes only the additions that it has seen.
+
+    An update takes precedence over a concurrent delete of the whole key. The elements that the
+    updating replica held can then reappear.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -244,6 +248,11 @@ class SetKey(RuleBasedStateMachine):
         """For each replica, the elements that were added and not removed, keyed by addition ID."""
         self.gone: list[set[int]] = [set() for _ in range(REPLICAS)]
         self.number = 0
+        self.known_writes: list[frozenset[int]] = [frozenset()] * REPLICAS
+        self.causal_past: list[frozenset[int]] = []
+        """For each write, the numbers of the writes that its replica had seen."""
+        self.contents_before: dict[int, set[object]] = {}
+        """For each write except a delete, the elements that its replica held."""
 
     @rule(at=replicas, elements=groups)
     def add(self, at: int, elements: tuple[str | int, ...]) -> None:
@@ -256,6 +265,7 @@ class SetKey(RuleBasedStateMachine):
     @rule(at=replicas, elements=groups)
     def remove(self, at: int, elements: tuple[str | int, ...]) -> None:
         self._change(at, SetRemove(elements))
+        assert self._elements(at).isdisjoint(elements)
         for element in elements:
             self._drop(at, element)
 
@@ -263,6 +273,8 @@ class SetKey(RuleBasedStateMachine):
     def delete(self, at: int) -> None:
         context = self.held[at].context
         self.held[at] = put(self.held[at], context, f"n{at}.1.1", None, "", 1)
+        self._record_write(at)
+        assert not self._elements(at)
         for element in set(self.adds[at].values()):
             self._drop(at, element)
 
@@ -270,10 +282,23 @@ class SetKey(RuleBasedStateMachine):
     def sync(self, at: int, to: int) -> None:
         self.held[to] = merge(self.held[to], self.held[at])
         self.gone[to] |= self.gone[at]
+        self.known_writes[to] |= self.known_writes[at]
         both = {**self.adds[to], **self.adds[at]}
         self.adds[to] = {n: e for n, e in both.items() if n not in self.gone[to]}
 
+    def _elements(self, at: int) -> set[object]:
+        _, elements = type_and_value(self.held[at]) or ("set", [])
+        assert isinstance(elements, list)
+        return set(elements)
+
+    def _record_write(self, at: int) -> int:
+        number = len(self.causal_past)
+        self.causal_past.append(self.known_writes[at])
+        self.known_writes[at] |= {number}
+        return number
+
     def _change(self, at: int, update: SetAdd | SetRemove) -> None:
+        self.contents_before[self._record_write(at)] = self._elements(at)
         after = apply_crdt_update(self.held[at], f"n{at}.1.1", update, 1, LIMITS)
         assert isinstance(after, Versions)
         self.held[at] = after
@@ -284,17 +309,33 @@ class SetKey(RuleBasedStateMachine):
             self.gone[at].add(number)
 
     @invariant()
-    def everybody_shows_exactly_what_stands(self) -> None:
-        for at in range(REPLICAS):
-            found = type_and_value(self.held[at])
-            shown = found[1] if found is not None else []
-            assert isinstance(shown, list)
-            if found is None or not any(s.value is None for s in self.held[at].siblings):
-                assert set(map(repr, shown)) == {repr(e) for e in self.adds[at].values()}
+    def each_replica_holds_the_additions_that_were_not_removed(self) -> None:
+        for at, writes in enumerate(self.known_writes):
+            may_reappear = {
+                element
+                for update in writes.intersection(self.contents_before)
+                for delete in writes.difference(self.contents_before)
+                if update not in self.causal_past[delete] and delete not in self.causal_past[update]
+                for element in self.contents_before[update]
+            }
+            expected = set(self.adds[at].values())
+            assert expected <= self._elements(at) <= expected | may_reappear
 
 
 TestASetIsAddWins = SetKey.TestCase
 TestASetIsAddWins.settings = TestACounterIsExact.settings
+
+
+def test_update_that_is_concurrent_with_a_delete_keeps_the_earlier_elements() -> None:
+    key = SetKey()
+    key.add(at=0, elements=("a",))
+    key.sync(at=0, to=1)
+    key.delete(at=0)
+    key.add(at=1, elements=("b",))
+    key.sync(at=1, to=0)
+    key.add(at=0, elements=("b",))
+    assert type_and_value(key.held[0]) == ("set", ["a", "b"])
+    key.each_replica_holds_the_additions_that_were_not_removed()
 
 
 def test_an_addition_wins_over_a_concurrent_removal() -> None:
