@@ -83,7 +83,7 @@ def pair_with_completions(history: list[JepsenOp]) -> list[tuple[JepsenOp, Jepse
     for op in history:
         if op.kind == "invoke":
             open_at[op.process] = op.index
-        else:
+        elif op.process in open_at:
             ended[open_at.pop(op.process)] = op
     return [(op, ended.get(op.index)) for op in history if op.kind == "invoke"]
 

@@ -175,3 +175,9 @@ def test_each_invocation_is_paired_with_its_completion() -> None:
         build_jepsen_history(spans)
     )
     assert all(end is not None and end.value == begun.value for begun, end in result)
+
+
+def test_history_that_starts_with_a_completion_is_exported() -> None:
+    history = build_jepsen_history([span("write", 1), span("write", 2, begun=5)])
+    (file,) = export_elle_files(history[1:])
+    assert [row["type"] for row in json.loads(file.text)] == ["ok", "invoke", "ok"]
