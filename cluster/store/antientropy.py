@@ -480,7 +480,7 @@ class AntiEntropy:
 
     def _rejection_reason(self, request: TreeRoots | LeafKeys | LeafPush, sender: NodeId) -> str:
         if sender not in self._members.claims:
-            return "a stranger"
+            return "unknown node"
         if request.digest != self._placement.ring.digest:
             return f"{self._out.name} follows another ring"
         if not isinstance(request, TreeRoots) and not self._owns(request.partition):
@@ -492,7 +492,7 @@ class AntiEntropy:
         refused = self._rejection_reason(roots, sender)
         busy = self._round is not None and self._round.peer == sender
         if not refused and busy and self._out.name < sender:
-            refused = "both began at once"
+            refused = "both nodes started a round"
         if refused:
             self._respond(sender, TreeLeaves(roots.number, refused))
             return

@@ -125,7 +125,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
         for slide in report.slides
         for text in (
             *(format_claim(result) for result in slide.failed_claims),
-            *(f"{run.state} {run.warnings} (line {run.cue.line})" for run in slide.late_cues),
+            *(f"{run.state} {run.message} (line {run.cue.line})" for run in slide.late_cues),
             *filter(None, [slide.blocked_on]),
         )
     ]

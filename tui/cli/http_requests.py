@@ -37,7 +37,7 @@ StatusHeadersBody = tuple[int, dict[str, str], bytes]
 HistoryAndTime = tuple["FailureHistory", int]
 
 UNSUPPORTED_SYSTEM_MESSAGE: Final = (
-    "this command does not support {}:// addresses. Only inspect, status, members and "
+    "this command does not support {}:// addresses. Only inspect, status, members, ring and "
     "record support external systems."
 )
 REQUEST_TIMEOUT_S: Final = 5.0

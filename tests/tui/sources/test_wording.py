@@ -149,7 +149,7 @@ def test_master_that_returns_is_not_described_as_joining():
     assert {
         "m2 saw m1 rejoin after a restart",
         "m2 saw m1 become a replica of s1",
-        "m1 follows s1 in term 2: it copies it now",
+        "m1 follows s1 in term 2: it is now a replica",
     } <= set(failover.lines(story))
     tables = dict.fromkeys(failover.NAMES, failover.SWAPPED)
     for _ in range(130):

@@ -123,7 +123,7 @@ def compare_command(args: argparse.Namespace) -> ExitStatus:
     schedules: tuple[ScheduleName, ...] = (args.faults,) if args.faults else SCHEDULES
     names: list[ArchitectureName] = [a for a in ARCHITECTURES if a in args.architecture]
     request = _ComparisonRequest(schedules, names, args.seed, _parse_duration_us(args))
-    output = _ComparisonOutput(ProgressBar("s" if args.real else "worlds"), json=args.json)
+    output = _ComparisonOutput(ProgressBar("s" if args.real else "runs"), json=args.json)
     try:
         if args.real:
             run_async(_run_on_real_nodes(request, output))

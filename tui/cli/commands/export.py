@@ -152,7 +152,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
         zone_us=zone_us,
         title=recording.path.stem,
     )
-    bar = ProgressBar("pictures")
+    bar = ProgressBar("frames")
     try:
         export_timeline(recording, file, options, lambda done, total: bar.show(done, total, screen))
     except OSError as error:

@@ -87,8 +87,8 @@ async def test_wrong_cookie_error_omits_the_cookie() -> None:
     [
         (("status", "127.0.0.1:1", "--cookie", "x"), "can be used only with erlang://NAME@HOST"),
         (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
-        (("incidents", f"erlang://{NAME}"), "Only inspect, status, members and record"),
-        (("rooms", f"erlang://{NAME}"), "Only inspect, status, members and record"),
+        (("incidents", f"erlang://{NAME}"), "Only inspect, status, members, ring and record"),
+        (("rooms", f"erlang://{NAME}"), "Only inspect, status, members, ring and record"),
         (("status", "erlang://n1"), "erlang://NAME@HOST"),
     ],
 )
