@@ -288,6 +288,7 @@ def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
     assert ran.stdout.startswith("ran ")
 
 
+@pytest.mark.slow
 def test_missing_package_is_reinstalled_and_the_command_continues(
     checkout: Checkout, tmp_path: Path
 ) -> None:

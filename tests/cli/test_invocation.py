@@ -325,6 +325,7 @@ def test_malformed_address_is_a_usage_error(text: str) -> None:
         assert "HOST:PORT" in done.stderr
 
 
+@pytest.mark.slow
 def test_slow_command_prints_the_awaited_address_on_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -94,6 +94,7 @@ def test_package_with_the_same_name_on_the_path_is_ignored(tmp_path: Path) -> No
     assert started(tmp_path, ROOT).stderr == started(ROOT).stderr
 
 
+@pytest.mark.slow
 def test_error_names_a_package_that_overwrote_masterless_files(tmp_path: Path) -> None:
     for name in ("tui", "talk", "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)

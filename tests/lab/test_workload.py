@@ -9,6 +9,8 @@ import time
 from collections.abc import Callable
 from random import Random
 
+import pytest
+
 from cluster.facts import Fact, WorkloadCounted
 from cluster.lab.connections import PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
@@ -111,6 +113,7 @@ async def test_failing_node_is_temporarily_avoided() -> None:
     assert "n2" not in board.tried[-workload.options.in_flight_max :]
 
 
+@pytest.mark.slow
 async def test_process_stall_does_not_fail_overdue_operations() -> None:
     workload = new_workload(Board(), [])
     workload.start()

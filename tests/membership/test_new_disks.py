@@ -103,6 +103,7 @@ def test_replacing_disks_one_at_a_time_loses_nothing() -> None:
     assert not any(node.members.replaced.member_names() for node in world.live())
 
 
+@pytest.mark.slow
 def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None:
     world = written()
     world.kill("n2")

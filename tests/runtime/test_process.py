@@ -194,6 +194,7 @@ def test_wording_of_the_first_and_last_log_lines(
     assert ended.endswith("n1  stopped: standard input was closed")
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells children of a death")
 def test_a_guarded_node_that_is_stopped_still_dies_with_its_parent(tmp_path: Path) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact, PulseReported, RecordCorrupted, SnapshotTaken
@@ -38,6 +40,7 @@ def populated_cluster(facts: list[Fact]) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> None:
     facts: list[Fact] = []
     world = populated_cluster(facts)

@@ -128,6 +128,7 @@ def test_all_nodes_can_leave_at_once(world: World) -> None:
     assert all(has_exited(world, f"n{i}") for i in range(1, 6))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause_s", [0.3, 2])
 def test_sequential_shutdown_leaves_each_key_on_a_write_quorum_of_disks(
     world: World, pause_s: float
@@ -202,6 +203,7 @@ def test_false_death_declaration_does_not_end_a_drain(world: World) -> None:
     assert all("n3" not in n.placement.ring.members for n in world.live())
 
 
+@pytest.mark.slow
 def test_leaving_node_hands_its_hints_to_other_nodes(world: World) -> None:
     world.kill("n2")
     world.until(lambda: world.all_see("n2", MemberState.DEAD), 5)
@@ -236,6 +238,7 @@ def test_node_that_left_restarts_empty_and_resurrects_no_data(world: World) -> N
         assert read(world, "n3", b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: World) -> None:
     request = world.ask("n3", LeaveCommand())
     world.until(lambda: request in world.replies, 5, "n3 to leave")

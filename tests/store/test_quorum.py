@@ -481,6 +481,7 @@ def test_unwritten_key_is_absent_while_a_quorum_of_its_owners_responds(
             assert out_of_reach(world, "n1", b"none%d" % i) == ("n4", "n5")
 
 
+@pytest.mark.slow
 def test_absent_response_during_a_partition_lists_the_unreachable_side(world: World) -> None:
     large, small = ("n3", "n4", "n5"), ("n1", "n2")
     world.partition(small, large)

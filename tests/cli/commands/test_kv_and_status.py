@@ -239,6 +239,7 @@ def test_server_that_is_not_a_node_is_reported(
     assert other_server in result.err
 
 
+@pytest.mark.slow
 def test_status_json_reports_why_a_node_is_unreachable(
     other_server: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -55,6 +55,7 @@ def test_masterless_stays_available_while_one_node_is_dead(schedule: ScheduleNam
     assert found.settled_us is not None
 
 
+@pytest.mark.slow
 def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> None:
     found = row("split-2-3", "masterless")
     written = {each.node for each in found.asked if each.written > 5}

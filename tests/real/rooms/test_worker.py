@@ -137,6 +137,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_fault_fails_one_call_and_loses_no_state(node: Node, fault: str) -> None:
     bystander = f"beside-{fault}"

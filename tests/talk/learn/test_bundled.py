@@ -118,6 +118,7 @@ def test_reads_that_fail_for_the_same_reason_share_one_line() -> None:
     assert "n4" in other
 
 
+@pytest.mark.slow
 async def test_failed_claim_is_reported_with_its_measured_value() -> None:
     state = await run_lesson(short_lesson("acks >= 2", "acks >= 5"), SimulatedLessonBackend(1))
     assert state.is_complete

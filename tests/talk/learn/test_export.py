@@ -15,6 +15,7 @@ from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.learn.support import TEXT, run_command, short_lesson
 
 
+@pytest.mark.slow
 def test_check_exits_with_1_only_if_a_claim_fails(tmp_path: Path) -> None:
     path = tmp_path / "short.md"
     path.write_text(TEXT)

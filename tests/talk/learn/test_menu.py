@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson
@@ -9,6 +11,7 @@ from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text,
 from tui.dashboard.options import DashboardOptions
 
 
+@pytest.mark.slow
 async def test_only_starting_a_lesson_stops_the_demo(tmp_path) -> None:
     lessons = (short_lesson(), short_lesson("quorum", "majority"))
     menu, injector = LessonMenu(lessons, CompletedLessons(tmp_path / "progress")), FakeHands()

@@ -56,6 +56,7 @@ async def test_updates_pause_without_viewers_and_resume_on_reconnect() -> None:
             await watched(page_server, by_anybody=False)
 
 
+@pytest.mark.slow
 async def test_viewer_that_sends_a_message_is_disconnected() -> None:
     async with (
         shown() as (page_server, easel),

@@ -170,6 +170,7 @@ async def test_view_that_exceeds_the_key_rate_is_disconnected() -> None:
         assert len(hand.pressed) <= KEYS_PER_SECOND_MAX
 
 
+@pytest.mark.slow
 async def test_view_limit_is_enforced_and_slots_are_released() -> None:
     async with served() as (notes, _), ClientSession() as session:
         lines = [await session.ws_connect(socket_of(notes)) for _ in range(VIEWS_MAX)]

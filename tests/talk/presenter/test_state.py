@@ -112,6 +112,7 @@ async def test_abandoned_wait_is_marked_as_skipped() -> None:
         assert cues[5].state == "now", "the other cue still waits"
 
 
+@pytest.mark.slow
 async def test_restarted_slide_resets_its_steps() -> None:
     async with presented() as talk:
         await talk.press("next")

@@ -131,6 +131,7 @@ async def shown(app: PresenterApp, so: Callable[[str], bool]) -> None:
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_terminal_view_shows_and_controls_the_talk() -> None:
     async with served() as (notes, hand):
         app = PresenterApp(

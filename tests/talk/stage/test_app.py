@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
@@ -76,6 +77,7 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         await performance.stop()
 
 
+@pytest.mark.slow
 async def test_question_mark_opens_the_question_list_and_back_closes_it() -> None:
     asked = "\n".join(
         f"Slide\n===\n<!--\ntalk:\n  question: {number}\n-->\n\nWords.\n<!-- end_slide -->\n"

@@ -22,6 +22,7 @@ async def test_worker_is_killed_at_its_cpu_limit() -> None:
     assert await process.wait() == -signal.SIGXCPU
 
 
+@pytest.mark.slow
 async def test_sleeping_worker_is_not_killed() -> None:
     waits = ENDLESS.replace("while True: pass", "import time; time.sleep(1.5)")
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", waits)

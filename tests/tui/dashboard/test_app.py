@@ -70,6 +70,7 @@ async def test_startup_failure_exits_with_its_message() -> None:
     assert app.return_value == 1
 
 
+@pytest.mark.slow
 async def test_parentheses_cycle_through_the_screens() -> None:
     app = dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
@@ -81,6 +82,7 @@ async def test_parentheses_cycle_through_the_screens() -> None:
         assert app.state.selection.screen == "home"
 
 
+@pytest.mark.slow
 async def test_arrows_select_a_node_and_escape_deselects_it() -> None:
     app = dashboard(options=DashboardOptions(screen="matrix"))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -96,6 +98,7 @@ async def test_arrows_select_a_node_and_escape_deselects_it() -> None:
         assert app.state.selection.screen == "home"
 
 
+@pytest.mark.slow
 async def test_enter_opens_a_node_and_escape_returns() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
@@ -112,6 +115,7 @@ async def test_enter_opens_a_node_and_escape_returns() -> None:
         await see_screen(pilot, "matrix")
 
 
+@pytest.mark.slow
 async def test_key_prompt_takes_letters_as_text_and_not_as_shortcuts() -> None:
     app = dashboard(hands=FakeHands())
     async with app.run_test(size=(120, 36)) as pilot:
@@ -130,6 +134,7 @@ async def test_key_prompt_takes_letters_as_text_and_not_as_shortcuts() -> None:
     assert app.state.selection.selected is None
 
 
+@pytest.mark.slow
 async def test_click_selects_a_node_and_a_second_click_opens_it() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
@@ -177,6 +182,7 @@ async def test_rejected_fault_shows_the_reason() -> None:
         await see_text(pilot, hands.refuse)
 
 
+@pytest.mark.slow
 async def test_queue_of_pending_faults_is_bounded() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
@@ -237,6 +243,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
         assert app.state.selection.screen == "home"
 
 
+@pytest.mark.slow
 async def test_freezing_stops_the_display_while_facts_keep_arriving() -> None:
     later = [fact for fact in story() if QUIET < fact.at <= DEAD]
     gate = asyncio.Event()
@@ -266,6 +273,7 @@ async def test_freezing_stops_the_display_while_facts_keep_arriving() -> None:
         assert app.displayed_scene().view is app.feed.view
 
 
+@pytest.mark.slow
 async def test_screen_shows_not_live_when_the_source_ends() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -336,6 +344,7 @@ async def test_an_empty_view_is_never_live() -> None:
     assert app.scene(1).view == ClusterView()
 
 
+@pytest.mark.slow
 async def test_view_stops_updating_after_quit() -> None:
     hands = FakeHands()
     stopping = asyncio.Event()
@@ -356,6 +365,7 @@ async def test_view_stops_updating_after_quit() -> None:
         stopping.set()
 
 
+@pytest.mark.slow
 async def test_fault_that_completes_while_frozen_suggests_returning_to_live() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
@@ -368,6 +378,7 @@ async def test_fault_that_completes_while_frozen_suggests_returning_to_live() ->
         assert "L" in notice.split()
 
 
+@pytest.mark.slow
 async def test_compare_screen_selects_schedules_and_injects_no_fault() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
@@ -387,6 +398,7 @@ async def test_compare_screen_selects_schedules_and_injects_no_fault() -> None:
     assert hands.done == ["stop"] or hands.done == []
 
 
+@pytest.mark.slow
 async def test_y_copies_the_selection_in_command_line_form() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:

@@ -50,6 +50,7 @@ async def test_letters_in_a_command_do_not_trigger_shortcuts() -> None:
         assert hands.done == []
 
 
+@pytest.mark.slow
 async def test_fault_command_needs_no_selected_node() -> None:
     hands = FakeHands()
     hands.go.set()
@@ -63,6 +64,7 @@ async def test_fault_command_needs_no_selected_node() -> None:
         assert hands.done == ["kill n3"]
 
 
+@pytest.mark.slow
 async def test_filter_applies_while_typed_and_persists_across_screens() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(120, 36)) as pilot:
@@ -109,6 +111,7 @@ async def test_at_command_seeks_to_a_time() -> None:
         await see(pilot, lambda: "FROZEN" not in shown(app))
 
 
+@pytest.mark.slow
 async def test_glyphs_command_applies_at_once() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
@@ -117,6 +120,7 @@ async def test_glyphs_command_applies_at_once() -> None:
         await see_text(pilot, "o alive")
 
 
+@pytest.mark.slow
 async def test_theme_mono_command_removes_colour() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
@@ -157,6 +161,7 @@ async def test_successful_command_clears_the_previous_error() -> None:
         await see(pilot, lambda: EARLIEST_MOMENT not in shown(app))
 
 
+@pytest.mark.slow
 async def test_command_keeps_the_notice_of_a_pending_fault() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
@@ -170,6 +175,7 @@ async def test_command_keeps_the_notice_of_a_pending_fault() -> None:
         hands.go.set()
 
 
+@pytest.mark.slow
 async def test_line_feed_submits_a_line_like_enter() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:

@@ -70,6 +70,7 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     assert "cut n1 n2" not in hands.done
 
 
+@pytest.mark.slow
 async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prompt() -> None:
     hands = ready()
     app = dashboard(
@@ -87,6 +88,7 @@ async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prom
         assert hands.done == []
 
 
+@pytest.mark.slow
 async def test_read_only_view_explains_how_to_enable_faults() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:

@@ -81,6 +81,7 @@ async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
         assert (app.displayed_scene().notice, app.keys.operations.latest) == (SHOWING_PAST, None)
 
 
+@pytest.mark.slow
 async def test_invalid_input_sends_nothing() -> None:
     store = RecordingStore()
     app = writable(store)
@@ -149,6 +150,7 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
     assert bool(quorums) == may_write
 
 
+@pytest.mark.slow
 async def test_keys_tab_leaves_the_shortcuts_alone_and_slash_finds_a_key() -> None:
     app = writable(None)
     async with app.run_test(size=(80, 24)) as pilot:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.tui.headless import dashboard, see, see_cluster, see_text, shown
 from tui.dashboard.options import DashboardOptions
 
 
+@pytest.mark.slow
 async def test_log_shows_its_end_scrolls_back_and_follows_the_selection() -> None:
     def read_log(name: str) -> list[str]:
         return [f"{name} wrote <{number}> \x1b" for number in range(30)]

@@ -48,6 +48,7 @@ def test_countdown_of_a_suspicion_is_painted_promptly(steps: list[Step]) -> None
     assert not only_metrics_changed(view, view)
 
 
+@pytest.mark.slow
 def test_counters_during_an_outage_wait_for_the_routine_frame(steps: list[Step]) -> None:
     outage = [step for step in steps if is_seen_as(step[0], MemberState.DEAD)]
     assert sum(only_metrics_changed(*step) for step in outage) > 0.8 * len(outage) > 10

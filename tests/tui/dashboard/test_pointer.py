@@ -69,6 +69,7 @@ async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
         await see_screen(pilot, "events")
 
 
+@pytest.mark.slow
 async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
@@ -140,6 +141,7 @@ async def test_tab_selects_a_link_enter_follows_it_and_backspace_returns() -> No
         await see_text(pilot, NO_WAY_BACK)
 
 
+@pytest.mark.slow
 async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
@@ -178,6 +180,7 @@ async def test_help_overlay_blocks_clicks_on_the_screen_below() -> None:
         assert {hit.y for hit in frame.hits} == {23}
 
 
+@pytest.mark.slow
 async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:

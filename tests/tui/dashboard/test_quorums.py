@@ -27,6 +27,7 @@ class EchoStore:
         return operation
 
 
+@pytest.mark.slow
 async def test_quorums_apply_to_later_operations_and_the_screen_rates_them() -> None:
     app = dashboard(hands=FakeHands(), options=DashboardOptions(screen="key", store=EchoStore()))
     app.keys.inspector.refusal = "The nodes of this test are not running."

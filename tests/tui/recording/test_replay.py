@@ -157,6 +157,7 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
         assert app.feed.playback.player.position == seq
 
 
+@pytest.mark.slow
 async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
     app = live()
     async with app.run_test(size=(80, 24)) as pilot:
@@ -168,6 +169,7 @@ async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
         assert app.feed.playback.is_following_live
 
 
+@pytest.mark.slow
 async def test_save_shortcuts_write_files_and_report_their_paths(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -235,6 +237,7 @@ async def test_playback_starts_and_restarts_at_the_first_drawable_view(
         assert has_state_to_draw(playback.displayed_view_and_time(ClusterView(), 0)[0])
 
 
+@pytest.mark.slow
 async def test_input_during_startup_is_shown_and_can_be_cancelled() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         await asyncio.Event().wait()

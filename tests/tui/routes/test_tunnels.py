@@ -97,6 +97,7 @@ def test_python_api_reports_the_route_and_a_closed_mapped_port(closed_port: int)
         masterless.inspect("127.0.0.2:7500", mapped={"127.0.0.2:7500": str(closed_port)})
 
 
+@pytest.mark.slow
 def test_wait_limits_a_login_that_hangs(tmp_path: Path, monkeypatch, capsys) -> None:
     (tmp_path / "ssh").write_text('#!/bin/sh\n[ "$2" = -V ] || exec sleep 60\n')
     (tmp_path / "ssh").chmod(0o755)
@@ -107,6 +108,7 @@ def test_wait_limits_a_login_that_hangs(tmp_path: Path, monkeypatch, capsys) -> 
     assert "within 0.5 s" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
 async def test_mapping_to_another_member_is_named() -> None:
     cluster = LargeCluster(3, 1)

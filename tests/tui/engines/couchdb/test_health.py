@@ -63,6 +63,7 @@ async def test_tiny_range_without_a_quorum_is_found(
     assert "<1% of database tiny" in (await inspector.finds("below-quorum")).finding.impact
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_timeouts")
 async def test_paused_node_is_reported_while_its_peers_are_connected(
     cluster: FakeCluster, inspector: Inspector

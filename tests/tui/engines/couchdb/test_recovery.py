@@ -153,6 +153,7 @@ async def test_node_with_the_only_copies_is_never_replaced(
     assert "replace" not in f"{seen.text} {seen.poll.recovery}".lower()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_timeouts")
 async def test_paused_node_is_resumed_and_not_started(
     cluster: FakeCluster, inspector: Inspector

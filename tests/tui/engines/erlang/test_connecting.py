@@ -124,6 +124,7 @@ def has_ipv6():
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @needs_erlang
 @pytest.mark.skipif(not has_ipv6(), reason="the loopback interface has no IPv6 address")

@@ -11,6 +11,7 @@ from tui.view.key_hashes import KEY_HASHES
 SEED = 36
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(not shutil.which("erl"), reason="Debian's erlang-base is not installed")
 def test_position_equals_phash2_for_every_length_of_key():

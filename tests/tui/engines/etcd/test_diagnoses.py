@@ -190,6 +190,7 @@ async def test_lost_quorum_is_reported_although_no_login_is_possible(
         assert subcode_of(seen.failure) == "no-leader"
 
 
+@pytest.mark.slow
 async def test_hung_member_with_another_cluster_id_is_not_called_paused(
     cluster: Recorded, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -305,6 +305,7 @@ def test_invalid_address_is_rejected_without_revealing_the_password(address: str
     assert "secret" not in str(caught.value)
 
 
+@pytest.mark.slow
 async def test_adapter_waits_for_a_slow_first_response(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -435,6 +435,7 @@ async def test_endless_reply_fails_with_bounded_memory(order: str, *, listed: bo
     assert server.poured < POURED_MAX, "it was hung up on"
 
 
+@pytest.mark.slow
 async def test_hung_member_is_reported_as_a_timeout() -> None:
     async with Scripted(OWN) as server, Scripted() as stuck:
         stuck.raw = b"$9999\r\n"  # The reply starts and never ends.

@@ -49,6 +49,7 @@ async def test_agent_error_is_stripped_of_control_characters() -> None:
     assert error.isprintable()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["a..b", ".", "a" * 80])
 async def test_invalid_host_name_is_unreachable(host: str) -> None:
     failure = (await read_cluster(f"serf://{host}:7")).failure
@@ -57,6 +58,7 @@ async def test_invalid_host_name_is_unreachable(host: str) -> None:
     assert host in failure.detail
 
 
+@pytest.mark.slow
 async def test_deleted_recording_is_reported_as_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -72,6 +74,7 @@ async def test_deleted_recording_is_reported_as_an_error(
     assert kept.name not in capsys.readouterr().out
 
 
+@pytest.mark.slow
 async def test_recording_stops_with_an_error_when_its_file_is_replaced(tmp_path: Path) -> None:
     kept, other = tmp_path / "a.rec", tmp_path / "b.rec"
     other.write_bytes(b"somebody else's")

@@ -80,6 +80,7 @@ def test_header_and_footer_indicate_playback(width: int) -> None:
         assert len(lines[-2]) <= width
 
 
+@pytest.mark.slow
 def test_header_shows_the_replay_speed() -> None:
     assert "REPLAY ¼×" in paint_home(seen(PRESSED["slow"]), 80, 24).lines()[0]
     plain = replace(seen(PRESSED["slow"]), glyphs="ascii")

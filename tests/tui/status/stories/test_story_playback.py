@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
@@ -164,6 +165,7 @@ def test_clicks_select_a_story_and_a_step() -> None:
     assert apply_trace_click(selection, "n1", seen) is None
 
 
+@pytest.mark.slow
 def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:
     now = split_story()[-1].at
     earlier = refresh_saved_traces(NO_STORIES, *view(), "")

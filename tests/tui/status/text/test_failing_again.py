@@ -63,6 +63,7 @@ def returned(line: StatusLine) -> set[NodeId]:
     return {name for span in spans if span.finding.code in codes for name in span.finding.nodes}
 
 
+@pytest.mark.slow
 def test_kill_during_hint_delivery_opens_a_new_incident() -> None:
     teller = back_with_hints()
     teller.kill(N4, AGAIN)

@@ -113,6 +113,7 @@ async def test_checks_without_data_are_reported_as_skipped():
     assert all(word in subjects for word in ("atoms", "`global` locks", "message queues"))
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @needs_erlang
 async def test_nearly_full_atom_table_is_reported_without_filling_it(tmp_path):
@@ -184,6 +185,7 @@ def suggested_calls(shell):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.parametrize("shell", ShellSyntax)
 def test_suggested_calls_run_in_their_shell(shell, tmp_path):
