@@ -30,9 +30,9 @@ class ClusterMembers:
         self.nodes = {name: ErlangNode(name, options) for name in self.named}
         self._options = options
         self._dismissed: frozenset[NodeId] = frozenset()
-        self._next_probe_at: dict[NodeId, float] = {}
-        """Nodes that members know but are not connected to, each with the earliest time of its next
-        probe.
+        self._next_probe_at: dict[tuple[NodeId, bool], float] = {}
+        """The earliest time of the next probe, by node and by whether the node was in a schema. A
+        node that turns out to be in a schema is therefore probed again immediately.
         """
 
     def set_seed_nodes(self, names: Iterable[NodeId], departed: Iterable[NodeId]) -> None:
@@ -62,13 +62,15 @@ class ClusterMembers:
         The cluster knows these nodes by name. They might be partitioned or use a different cookie.
         """
         now = self._options.clock()
+        schema = _mnesia_and_rabbitmq_members(self.nodes.values())
         due = [
             name
             for name in sorted(self.known_disconnected_nodes() - {*self.nodes})
-            if now >= self._next_probe_at.get(name, now) and not name.startswith(INSPECTOR_PREFIXES)
+            if now >= self._next_probe_at.get((name, name in schema), now)
+            and not name.startswith(INSPECTOR_PREFIXES)
         ][: max(0, min(PROBES_MAX, NODES_MAX - len(self.nodes)))]
-        self._next_probe_at = {name: at for name, at in self._next_probe_at.items() if at > now}
-        self._next_probe_at |= dict.fromkeys(due, now + PROBE_EVERY_S)
+        self._next_probe_at = {key: at for key, at in self._next_probe_at.items() if at > now}
+        self._next_probe_at |= {(name, name in schema): now + PROBE_EVERY_S for name in due}
         return due
 
     def known_disconnected_nodes(self) -> set[NodeId]:

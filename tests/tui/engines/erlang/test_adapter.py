@@ -29,6 +29,8 @@ from tui.engines.erlang.dist.handshake import (
     NoResponseError,
 )
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
+from tui.engines.erlang.members import ClusterMembers
+from tui.engines.erlang.mesh import ConnectedNodes
 from tui.engines.erlang.rpc import calls as asking
 from tui.engines.erlang.rpc.calls import (
     ALLOWED,
@@ -96,6 +98,18 @@ async def test_node_receives_only_allowed_calls() -> None:
     assert COOKIE not in str(fake.calls)
 
 
+async def test_probed_node_is_probed_once_more_when_the_schema_lists_it() -> None:
+    """Over a slow link, the first probe can fail before Mnesia's schema has been read."""
+    members = ClusterMembers([NodeId(NAME)], CallOptions(0, COOKIE, Random(1), lambda: 0.0))
+    node = members.nodes[NodeId(NAME)]
+    node.listing = ConnectedNodes(frozenset(), disconnected=frozenset({NodeId(OTHER)}))
+    for schema in ((), (NAME, OTHER)):
+        node.responses.mnesia_schema = schema
+        assert members.try_add_new_nodes()
+        del members.nodes[NodeId(OTHER)]
+        assert not members.try_add_new_nodes()
+
+
 async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() -> None:
     stored, shell, calm = Atom("n3@127.0.0.1"), Atom("shell@127.0.0.1"), plain(NAME)
 
@@ -114,7 +128,12 @@ async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() 
 
     async with Fake(NAME, answers).up() as fake, watched(fake, NAME, OTHER) as adapter:
         poll = await until(
-            adapter, lambda poll: any(len(row.opinions) > 2 for row in poll.rows.values())
+            adapter,
+            lambda poll: (
+                bool(poll.rows)
+                and stored in poll.silent
+                and any(not each.alarm for each in poll.findings)
+            ),
         )
         held = {name: held.state for name, held in poll.rows[NodeId(NAME)].opinions.items()}
         assert held == {
