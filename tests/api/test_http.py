@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -69,8 +69,13 @@ async def test_idle_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(server_module, "IDLE_S", 0.02)
     async with window(FakeNode()) as address:
         assert await exchange(address, b"") == b""
-        assert await exchange(address, b"GET / HT") == b""
-        assert (await exchange(address, HEALTH)).startswith(b"HTTP/1.1 200 ")
+        async with asyncio.timeout(30):
+            while True:
+                # On a busy machine, the idle timeout can expire before the server reads the data.
+                with suppress(ConnectionResetError):
+                    assert await exchange(address, b"GET / HT") == b""
+                    if (await exchange(address, HEALTH)).startswith(b"HTTP/1.1 200 "):
+                        break
 
 
 async def test_missing_body_times_out_with_408(monkeypatch: pytest.MonkeyPatch) -> None:

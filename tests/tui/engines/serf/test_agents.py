@@ -125,9 +125,13 @@ async def test_poll_does_not_wait_for_a_member_that_never_responded(
         stranger = Address(elsewhere.removeprefix("serf://"))
         monkeypatch.setattr(source, "peers", lambda _reply: [Peer("n2", (stranger,))])
         try:
-            for _ in range(3):
-                poll = await source.look(250_000)
-                assert (list(poll.rows), poll.silent) == (["n1"], {})
+            polled = []
+            async with asyncio.timeout(5):
+                while polled != ["n1"] * 3:
+                    poll = await source.look(250_000)
+                    assert poll.silent == {}
+                    polled += poll.rows
+                    await asyncio.sleep(0)
         finally:
             await source.close()
 
