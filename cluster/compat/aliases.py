@@ -119,9 +119,15 @@ def _connect_override(cls: type, alias: ReadAlias) -> None:
 def add_aliases(cls: type[Any], aliases: list[ReadAlias]) -> None:
     """Add aliases for deprecated member names to a class.
 
-    Subclasses that are defined later can still override a member by using its old name.
+    Subclasses that are defined later can still override a member by using its old name. Raises
+    TypeError if the class defines a member with an old name, because the alias would replace it.
     """
     for alias in aliases:
+        if not isinstance(vars(cls).get(alias.old, alias), ReadAlias):
+            raise TypeError(
+                f"{cls.__module__}.{cls.__qualname__} defines {alias.old}, which earlier releases "
+                f"used for {alias.new} (see cluster/compat/old_arguments.tsv). Choose another name."
+            )
         setattr(cls, alias.old, alias)
     previous = vars(cls).get("__init_subclass__")
 
