@@ -32,6 +32,7 @@ from tui.status.state.coverage import (
     state_of,
 )
 from tui.status.state.legacy_findings import upgrade_legacy
+from tui.status.state.losses import nodes_with_lost_data
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
 from tui.status.state.placement import partitions_only_on_failed_nodes
@@ -192,18 +193,6 @@ def _membership_disagreement_alarm(view: ClusterView, membership: MemberViews) -
     if ring_count > 1 and not nodes_with_minority_ring(view, membership):
         return Finding("views-differ", f"{ring_count} {RINGS}", subcode="rings-differ")
     return None
-
-
-def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:
-    """Return the nodes that restarted with empty data directories. The result is empty unless so
-    many nodes did so that keys might have been lost.
-    """
-    live = [node for node in view.nodes.values() if is_live(node, now)]
-    new = {name for node in live for name in node.new_disks}
-    needed = max((node.write_quorum for node in live), default=0)
-    if len(new) < needed or not any(node.unproven and node.name in new for node in live):
-        return ()  # Every write still exists on at least one other disk.
-    return sorted_nodes(new)
 
 
 def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:

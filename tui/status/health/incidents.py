@@ -23,6 +23,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import drop_none, info_finding, pending_hints_finding
 from tui.status.state.agreement import MemberViews, NodeGroups, is_live
+from tui.status.state.losses import write_audit_ran_before_recovery
 from tui.status.state.masters import architecture_of
 from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import (
@@ -80,18 +81,6 @@ def partition_transfers_finding(nodes: list[NodeView]) -> Finding:
     return info_finding(
         "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=remaining
     )
-
-
-def write_audit_ran_before_recovery(view: ClusterView) -> bool:
-    """Return whether the last check for lost writes ran before the cluster had recovered from a
-    failure.
-
-    If so, the writes that it couldn't read might still exist. A write that fallback nodes accepted
-    is readable everywhere only after hinted handoff.
-    """
-    if any(node.architecture != "masterless" for node in view.nodes.values()):
-        return False  # Without hints, an unreadable write is lost.
-    return any(not i.ended or i.ended >= view.audited_at for i in view.incidents)
 
 
 def incident_findings(

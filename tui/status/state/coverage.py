@@ -19,7 +19,13 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
-from tui.status.state.agreement import MemberViews, OpinionsAboutNode, is_live, member_agreement
+from tui.status.state.agreement import (
+    MemberViews,
+    NodeGroups,
+    OpinionsAboutNode,
+    is_live,
+    member_agreement,
+)
 from tui.status.state.system import dead_node_label, engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -68,36 +74,76 @@ def is_serving(node: NodeView, membership: MemberViews) -> bool:
     return 2 * subject.accusers <= subject.observers and subject.majority.state < MemberState.LEFT
 
 
-def live_replica_histogram(
-    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
-) -> tuple[int, ...]:
-    """Return the number of partitions with 0, 1, ... N available replicas, or an empty tuple if
-    there is no ring.
-    """
-    return _COUNTS_BY_VIEW.get_for_all(
-        (nodes, membership), now, lambda: _compute_live_replica_histogram(nodes, membership, now)
-    )
+def serving_groups(nodes: Mapping[NodeId, NodeView], membership: MemberViews) -> NodeGroups:
+    """Return the serving nodes, grouped by their side of a split. No group is empty."""
+    if membership.network_groups:
+        return membership.network_groups
+    serving = tuple(name for name, node in nodes.items() if is_serving(node, membership))
+    return (serving,) if serving else ()
 
 
-def _compute_live_replica_histogram(
-    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
+Holders = tuple[tuple[NodeId, ...], ...]
+"""For each partition, the nodes that have its data."""
+_HOLDERS: Final = IdentityCache[Holders](64)
+
+
+def partition_holders(
+    nodes: Mapping[NodeId, NodeView],
+    ring: RingTable,
+    group: tuple[NodeId, ...],
+    started_empty: frozenset[int],
+) -> Holders:
+    """Return the owners in `group` that have each partition's data."""
+    lacking = tuple(nodes[name].filling_partitions for name in group)
+
+    def find_holders() -> Holders:
+        lacks = dict(zip(group, map(started_empty.union, lacking), strict=True))
+        holders: list[tuple[NodeId, ...]] = []
+        for partition, owners in enumerate(ring.owners):
+            names = [ring.members[owner] for owner in owners]
+            if ring.led and names and names[0] not in lacks:
+                names = []
+            holders.append(tuple(n for n in names if n in lacks and partition not in lacks[n]))
+        return tuple(holders)
+
+    return _HOLDERS.get(ring, (group, lacking, started_empty), find_holders)
+
+
+def replicas_on_best_side(
+    nodes: Mapping[NodeId, NodeView],
+    membership: MemberViews,
+    now: int,
+    started_empty: frozenset[int] = frozenset(),
 ) -> tuple[int, ...]:
+    """Return the number of available replicas of each partition."""
     ring = most_common_ring(nodes, now)
     if ring is None:
         return ()
-    if membership.network_groups and not ring.led:
-        return _replica_histogram_in_split(ring, nodes, membership)
-    up: list[int] = []
-    missing: Counter[int] = Counter()
-    for index, name in enumerate(ring.members):
-        node = nodes.get(name)
-        up.append(1 if node is not None and is_serving(node, membership) else 0)
-        if node is not None and up[index]:
-            incoming = (p for p in node.filling_partitions if p < len(ring.owners))
-            missing.update(p for p in incoming if index in ring.owners[p])
-    if not missing:
-        return _COUNTS_BY_RING.get(ring, tuple(up), lambda: _replica_histogram(ring, up, missing))
-    return _replica_histogram(ring, up, missing)
+    if ring.led or not membership.network_groups:
+        serving = tuple(name for name, node in nodes.items() if is_serving(node, membership))
+        return tuple(map(len, partition_holders(nodes, ring, serving, started_empty)))
+    best = [0] * len(ring.owners)
+    for group in membership.network_groups:
+        own_ring = ring_of_split_side(nodes, group, now) or ring
+        holders = partition_holders(nodes, own_ring, group, started_empty)
+        for partition, names in enumerate(holders[: len(best)]):
+            best[partition] = max(best[partition], min(len(names), ring.replicas))
+    return tuple(best)
+
+
+def replica_histogram(ring: RingTable | None, replicas: tuple[int, ...]) -> tuple[int, ...]:
+    """Count the partitions for each number of replicas from 0 to N."""
+    if ring is None:
+        return ()
+    return tuple(map(replicas.count, range(ring.replicas + 1)))
+
+
+def live_replica_histogram(
+    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
+) -> tuple[int, ...]:
+    """Return `Assessment.replica_counts` for nodes that aren't part of a finished view yet."""
+    replicas = replicas_on_best_side(nodes, membership, now)
+    return replica_histogram(most_common_ring(nodes, now), replicas)
 
 
 class ReplicaShortfall(NamedTuple):
@@ -186,44 +232,6 @@ def side_with_most_owners(
     largest, wins a tie.
     """
     return max(sides, key=lambda group: sum(owner in group for owner in owner_indexes))
-
-
-def _replica_histogram_in_split(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: MemberViews
-) -> tuple[int, ...]:
-    groups = serving_node_indexes_by_side(ring, nodes, membership)
-    filling = {
-        index: frozenset(nodes[name].filling_partitions)
-        for index, name in enumerate(ring.members)
-        if name in nodes and nodes[name].filling_partitions
-    }
-    counts = [0] * (ring.replicas + 1)
-    for partition, owners in enumerate(ring.owners):
-        complete = [o for o in owners if o not in filling or partition not in filling[o]]
-        best = side_with_most_owners(complete, groups)
-        counts[sum(owner in best for owner in complete)] += 1
-    return tuple(counts)
-
-
-_COUNTS_BY_VIEW: Final = IdentityCache[tuple[int, ...]](8)
-"""Cache of replica counts, which each frame needs about ten times."""
-_COUNTS_BY_RING: Final = IdentityCache[tuple[int, ...]](64)
-"""Cache of replica counts by ring and available members. Sparklines need them four times per
-second, and they rarely change.
-"""
-
-
-def _replica_histogram(
-    ring: RingTable, up_flags: list[int], missing_by_partition: Mapping[int, int]
-) -> tuple[int, ...]:
-    counts = [0] * (ring.replicas + 1)
-    serving = up_flags.__getitem__
-    for partition, owners in enumerate(ring.owners):
-        idle = ring.led and not (owners and serving(owners[0]))
-        counts[
-            0 if idle else sum(map(serving, owners)) - missing_by_partition.get(partition, 0)
-        ] += 1
-    return tuple(counts)
 
 
 REFUSING_US: Final = 5_000_000

@@ -8,9 +8,8 @@ from enum import IntEnum
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.store.ring import Ring, key_hash, partition_of
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews
 from tui.status.state.coverage import (
@@ -19,6 +18,7 @@ from tui.status.state.coverage import (
     serving_node_indexes_by_side,
     side_with_most_owners,
 )
+from tui.status.state.losses import partitions_only_on_failed_nodes
 from tui.status.state.system import engine_info, traits_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -54,21 +54,6 @@ def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
     """
     reported = ((node.write_quorum, node.read_quorum) for node in view.nodes.values())
     return next((pair for pair in reported if pair[0]), (0, 0))
-
-
-def partitions_only_on_failed_nodes(
-    view: ClusterView, membership: MemberViews
-) -> dict[NodeId, frozenset[int]]:
-    """Return the partitions whose new owners started empty, by the failed node that has their data.
-    A node that an operator has forgotten is omitted.
-    """
-    return {
-        incident.subject: partitions
-        for incident in view.incidents
-        if incident.stranded
-        and membership.majority_state(incident.subject) not in (None, MemberState.LEFT)
-        and (partitions := unavailable_partitions(incident, view.incidents))
-    }
 
 
 def ring_health(view: ClusterView, ring: RingTable, membership: MemberViews) -> RingHealth:

@@ -1,0 +1,413 @@
+"""The assessment of a view: where the data is, and which requests each side can serve.
+
+The health checks, the panels and the forecast all read the same `Assessment`, so they can't
+contradict each other. It contains no text and no judgement of severity.
+
+A node *owns* a partition if the ring assigns the partition to it. It *holds* the partition only if
+it is serving and has the partition's earlier data. An owner isn't a holder while it is receiving the
+partition, or after it started the partition empty because no replica was reachable.
+
+Reads and writes are assessed at the default quorums, by the rules of `cluster.store` and
+`cluster.masters`. An external system has its own rules, so only its adapter can report an outage.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import lru_cache
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+
+from cluster.config import ArchitectureName
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.snapshot import RingTable
+from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.coverage import (
+    Holders,
+    failed_nodes,
+    most_common_ring,
+    partition_holders,
+    refuses_writes,
+    replica_histogram,
+    replicas_on_best_side,
+    ring_of_split_side,
+    serving_groups,
+)
+from tui.status.state.losses import (
+    nodes_with_lost_data,
+    partitions_only_on_failed_nodes,
+    write_audit_ran_before_recovery,
+)
+from tui.status.state.masters import architecture_of, leaders
+from tui.status.state.placement import (
+    Health,
+    RingHealth,
+    partitions_by_node,
+    write_and_read_quorums,
+)
+from tui.status.state.system import engine_info
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
+
+Service = Literal["writes", "no-quorum", "no-master"]
+Partitions = frozenset[int]
+NO_PARTITIONS: Final[Partitions] = frozenset()
+
+
+class Side(Struct, frozen=True, kw_only=True):
+    """Serving nodes that can reach each other. A cluster that isn't split has one side."""
+
+    nodes: tuple[NodeId, ...]
+    ring: RingTable | None
+    """The ring that most nodes of this side use."""
+    master: NodeId | None
+    service: Service
+    """Whether the side accepts writes, or why it doesn't."""
+    holders: Holders
+    """For each partition, the nodes of this side that hold its data."""
+    readable: Partitions
+    """The partitions whose stored keys a client can read through this side."""
+    writable: Partitions
+    health: RingHealth
+    hints_by_target: dict[NodeId, int]
+    """The pending hints that the nodes of this side store."""
+    has_fallback: bool
+    """Whether a node of this side accepts writes in place of an absent owner."""
+
+    @property
+    def hints(self) -> int:
+        """Number of hints for nodes that this side can't reach."""
+        return sum(count for name, count in self.hints_by_target.items() if name not in self.nodes)
+
+
+class Assessment(Struct, frozen=True, kw_only=True):
+    """The condition of a cluster at one time."""
+
+    view: ClusterView
+    now: int
+    membership: MemberViews
+    architecture: ArchitectureName
+    is_external: bool
+    write_quorum: int
+    read_quorum: int
+    ring: RingTable | None
+    """The ring that most live nodes use."""
+    masters: tuple[NodeId, ...]
+    """The live nodes that act as master."""
+    down: tuple[NodeId, ...]
+    """The nodes that their peers have marked as dead or removed, or whose process has exited."""
+    sides: tuple[Side, ...]
+    """The sides, in the order of their first nodes. Every panel shows them in this order."""
+    replicas: tuple[int, ...]
+    """For each partition, the number of holders on the side that has the most."""
+    replica_counts: tuple[int, ...]
+    """The number of partitions with 0, 1, ... N such holders. Empty if there is no ring."""
+    health: RingHealth
+    hints: dict[NodeId, int]
+    """The number of pending hints for each node."""
+    unreadable: Partitions
+    """The partitions that no side can read."""
+    unreachable: Partitions
+    """The partitions that have no holder on any side."""
+    started_empty: Partitions
+    """The partitions whose owners serve requests without having the earlier data."""
+    stranded: dict[NodeId, Partitions]
+    """The partitions in `started_empty`, by the absent node that might still have their data."""
+    wiped: tuple[NodeId, ...]
+    """The nodes that restarted without data, if so many did that keys might be lost."""
+    lost_writes: int
+    """Number of acknowledged writes that the workload couldn't read back."""
+    unconfirmed_writes: int
+    """Like `lost_writes`, for an audit that ran before hinted handoff had finished."""
+    discarded_writes: int
+    """Number of acknowledged writes that former masters have discarded."""
+
+    @property
+    def is_split(self) -> bool:
+        return bool(self.membership.network_groups)
+
+    @property
+    def below_quorum(self) -> int:
+        """Number of partitions that lack a quorum of holders, or their master, on every side."""
+        return self.health.partitions.count(Health.CRITICAL)
+
+    @property
+    def has_lost_data(self) -> bool:
+        return bool(self.lost_writes or self.discarded_writes or self.wiped)
+
+    @property
+    def is_all_data_reachable(self) -> bool:
+        """Whether every side can read every partition, and no write is known to be missing."""
+        if self.ring is None or not self.sides or self.has_lost_data or self.unconfirmed_writes:
+            return False
+        return all(len(side.readable) == self.ring.partitions for side in self.sides)
+
+    def side_of(self, name: NodeId) -> Side | None:
+        """Return the side of a node, or None if the node isn't serving."""
+        for side in self.sides:
+            if name in side.nodes:
+                return side
+        return None
+
+
+_ASSESSMENTS: Final = IdentityCache[Assessment](8)
+
+
+def assess(view: ClusterView, now: int) -> Assessment:
+    """Return the assessment of a view at time `now`. It is computed once."""
+    return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
+
+
+def _assess(view: ClusterView, now: int) -> Assessment:
+    membership = member_agreement(view, now)
+    architecture = architecture_of(view)
+    ring = most_common_ring(view.nodes, now)
+    write_quorum, read_quorum = write_and_read_quorums(view)
+    stranded = partitions_only_on_failed_nodes(view, membership)
+    started_empty = NO_PARTITIONS.union(*stranded.values())
+
+    sides: list[Side] = []
+    hints = Counter[NodeId]()
+    for nodes in serving_groups(view.nodes, membership):
+        side = _assess_side(view, now, nodes, started_empty)
+        sides.append(side)
+        hints.update(side.hints_by_target)
+    sides.sort(key=lambda side: natural_sort_key(side.nodes[0]))
+
+    replicas = replicas_on_best_side(view.nodes, membership, now, started_empty)
+    unreadable = _all_partitions(len(replicas))
+    for side in sides:
+        unreadable -= side.readable
+
+    lost_writes, unconfirmed_writes = _count_lost_and_unconfirmed_writes(view)
+    discarded_writes = 0
+    if architecture == "failover":  # An elected master discards only unacknowledged writes.
+        discarded_writes = sum(discard.count for discard in view.court.discards)
+
+    return Assessment(
+        view=view,
+        now=now,
+        membership=membership,
+        architecture=architecture,
+        is_external=engine_info(view) is not None,
+        write_quorum=write_quorum,
+        read_quorum=read_quorum,
+        ring=ring,
+        masters=leaders(view, now),
+        down=failed_nodes(view, membership),
+        sides=tuple(sides),
+        replicas=replicas,
+        replica_counts=replica_histogram(ring, replicas),
+        health=_rate_ring(ring, replicas, write_quorum, _divided_partitions(sides)),
+        hints=dict(hints),
+        unreadable=unreadable,
+        unreachable=_partitions_without_holder(replicas),
+        started_empty=started_empty,
+        stranded=stranded,
+        wiped=nodes_with_lost_data(view, now),
+        lost_writes=lost_writes,
+        unconfirmed_writes=unconfirmed_writes,
+        discarded_writes=discarded_writes,
+    )
+
+
+def _count_lost_and_unconfirmed_writes(view: ClusterView) -> tuple[int, int]:
+    if view.load is None or view.load.unreadable <= 0:
+        return 0, 0
+    if write_audit_ran_before_recovery(view):
+        return 0, view.load.unreadable
+    return view.load.unreadable, 0
+
+
+@lru_cache(maxsize=8)
+def _all_partitions(count: int) -> Partitions:
+    return frozenset(range(count))
+
+
+@lru_cache(maxsize=16)
+def _partitions_without_holder(replicas: tuple[int, ...]) -> Partitions:
+    return frozenset(partition for partition, count in enumerate(replicas) if not count)
+
+
+# --- one side ------------------------------------------------------------------------------------
+
+
+class _Access(NamedTuple):
+    """The partitions that clients can read and write through one side."""
+
+    readable: Partitions = NO_PARTITIONS
+    writable: Partitions = NO_PARTITIONS
+    has_fallback: bool = False
+
+
+def _assess_side(
+    view: ClusterView, now: int, nodes: tuple[NodeId, ...], started_empty: Partitions
+) -> Side:
+    ring = ring_of_split_side(view.nodes, nodes, now)
+    master = _master_among(view, now, nodes)
+    storing = frozenset(name for name in nodes if not refuses_writes(view.nodes[name], now))
+    service = _service(view, storing, master)
+
+    holders: Holders = ()
+    access = _Access()
+    if ring is not None:
+        holders = partition_holders(view.nodes, ring, nodes, started_empty)
+        if architecture_of(view) == "masterless":
+            access = _quorum_access(view, ring, nodes, holders, service)
+        elif master is not None:
+            access = _master_access(view, ring, holders, storing, service)
+
+    hints = Counter[NodeId]()
+    for name in nodes:
+        for pending in view.nodes[name].hints:
+            hints[pending.target] += pending.count
+
+    write_quorum, _ = write_and_read_quorums(view)
+    return Side(
+        nodes=nodes,
+        ring=ring,
+        master=master,
+        service=service,
+        holders=holders,
+        readable=access.readable,
+        writable=access.writable,
+        health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
+        hints_by_target=dict(hints),
+        has_fallback=access.has_fallback,
+    )
+
+
+def _master_among(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> NodeId | None:
+    """Return the node that acts as master. If several do, return the one with the latest term."""
+    masters = [name for name in leaders(view, now) if name in nodes]
+    return max(masters, key=lambda name: view.nodes[name].rule.term, default=None)
+
+
+def _service(view: ClusterView, storing: frozenset[NodeId], master: NodeId | None) -> Service:
+    """Return whether a side accepts writes. `storing` has its nodes whose disks accept them."""
+    architecture = architecture_of(view)
+    quorum, _ = write_and_read_quorums(view)
+    if architecture == "masterless":
+        return "writes" if len(storing) >= quorum else "no-quorum"
+    if architecture == "majority" and _count_founders(view, storing) < quorum:
+        return "no-quorum"
+    if master is None:
+        return "no-master"
+    return "writes"
+
+
+def _count_founders(view: ClusterView, nodes: frozenset[NodeId]) -> int:
+    """Count the nodes that can be part of a majority. Earlier releases report no founders."""
+    count = 0
+    for name in nodes:
+        voting = view.nodes[name].voting
+        if voting is None or name in voting.founders:
+            count += 1
+    return count
+
+
+_ACCESS: Final = IdentityCache[_Access](32)
+
+
+def _quorum_access(
+    view: ClusterView,
+    ring: RingTable,
+    nodes: tuple[NodeId, ...],
+    holders: Holders,
+    service: Service,
+) -> _Access:
+    """Apply the rules of sloppy quorums.
+
+    A write needs any W nodes. A read needs R responses, one of them from a holder. An owner that is
+    still receiving the partition doesn't count, and fallback nodes replace only absent owners.
+    """
+    _, read_quorum = write_and_read_quorums(view)
+
+    def compute() -> _Access:
+        present = {index for index, name in enumerate(ring.members) if name in nodes}
+        readable: set[int] = set()
+        has_fallback = False
+        for partition, owners in enumerate(ring.owners):
+            owners_present = len(present.intersection(owners))
+            fallbacks = len(present) - owners_present
+            if fallbacks and owners_present < len(owners):
+                has_fallback = True
+            counted_fallbacks = min(fallbacks, max(0, read_quorum - owners_present))
+            if holders[partition] and len(holders[partition]) + counted_fallbacks >= read_quorum:
+                readable.add(partition)
+        if service != "writes":
+            return _Access(frozenset(readable))
+        has_fallback = has_fallback and engine_info(view) is None
+        return _Access(frozenset(readable), _all_partitions(ring.partitions), has_fallback)
+
+    return _ACCESS.get_for_all((ring, holders), (nodes, read_quorum, service), compute)
+
+
+def _master_access(
+    view: ClusterView,
+    ring: RingTable,
+    holders: Holders,
+    storing: frozenset[NodeId],
+    service: Service,
+) -> _Access:
+    """Apply the rules for a side that has a master. No node replaces an absent owner."""
+    if service != "writes":
+        return _Access()
+    readable = _all_partitions(ring.partitions) - _partitions_without_holder(
+        tuple(map(len, holders))
+    )
+    owned = partitions_by_node(ring)
+    writable = NO_PARTITIONS
+    for name in storing:
+        if architecture_of(view) == "primary" or view.nodes[name].rule.leads:
+            writable |= owned.get(name, NO_PARTITIONS)
+    return _Access(readable, writable)
+
+
+# --- the health of partitions --------------------------------------------------------------------
+
+
+def _divided_partitions(sides: list[Side]) -> Partitions:
+    """Return the partitions that have owners on several sides, in the ring of any side."""
+    if len(sides) < 2:
+        return NO_PARTITIONS
+    rings = [side.ring for side in sides if side.ring is not None and not side.ring.led]
+    seen: set[int] = set()
+    divided: set[int] = set()
+    for side in sides:
+        owned: set[int] = set()
+        for ring in rings:
+            for name in side.nodes:
+                owned |= partitions_by_node(ring).get(name, NO_PARTITIONS)
+        divided |= seen & owned
+        seen |= owned
+    return frozenset(divided)
+
+
+_HEALTH: Final = IdentityCache[RingHealth](32)
+
+
+def _rate_ring(
+    ring: RingTable | None, replicas: tuple[int, ...], write_quorum: int, divided: Partitions
+) -> RingHealth:
+    """Rate each partition by its number of holders. A partition that a split divides is never fully
+    healthy, even if one side has rebuilt all its replicas.
+    """
+    if ring is None:
+        return RingHealth((), 0, 0)
+    quorum = min(ring.replicas, write_quorum or ring.replicas // 2 + 1)
+    needed = 1 if ring.led else quorum
+
+    def rate() -> RingHealth:
+        ratings: list[Health] = []
+        for partition, owners in enumerate(ring.owners):
+            if replicas[partition] < needed:
+                ratings.append(Health.CRITICAL)
+            elif replicas[partition] < len(owners) or partition in divided:
+                ratings.append(Health.DEGRADED)
+            else:
+                ratings.append(Health.FULL)
+        return RingHealth(tuple(ratings), quorum, len(divided))
+
+    return _HEALTH.get(ring, (replicas, quorum, divided), rate)
