@@ -28,8 +28,7 @@ SHARED_BUILDS = (
     "tests/talk/site/test_browser.py",
     "tests/talk/stage/test_measures.py",
 )
-"""Files of slow tests that share a wheel, a site or long simulations. Each file runs in one process.
-The mark `xdist_group` can't ensure that, because pytest-xdist 3.8 ignores it under pytest 9.2."""
+"""Files of slow tests that share a wheel, a site or long simulations. Each file runs in one process."""
 
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)

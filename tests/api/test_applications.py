@@ -29,7 +29,6 @@ def program() -> str:
 
 @pytest.mark.real
 @pytest.mark.slow
-@pytest.mark.xdist_group("real")
 async def test_shopping_list_example_survives_a_node_failure(tmp_path: Path) -> None:
     file = tmp_path / "shop.py"
     file.write_text(program(), "utf-8")
@@ -65,7 +64,6 @@ async def test_shopping_list_example_survives_a_node_failure(tmp_path: Path) -> 
 
 @pytest.mark.real
 @pytest.mark.slow
-@pytest.mark.xdist_group("real")
 async def test_room_that_prints_a_lot_or_loops_forever_does_not_block_the_node(
     tmp_path: Path,
 ) -> None:

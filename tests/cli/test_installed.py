@@ -24,7 +24,7 @@ from tests.client.support import examples, refusing_address
 from tui.cli.errors import EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
 from tui.engines.registry import ENGINES
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("installed")]
+pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 ROOT = Path(__file__).parents[2]
 PYTHONS = ("python3.11", "python3.12", "python3.13", "python3.14")

@@ -16,7 +16,7 @@ import pytest
 
 from tui.recording.reader import Recording
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "masterless.py")]

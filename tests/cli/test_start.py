@@ -17,7 +17,7 @@ from threading import Event, Thread
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "masterless.py")]

@@ -8,7 +8,7 @@ import pytest
 
 from tests.client.support import run_python
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 PRELUDE = """\
 import asyncio, multiprocessing, os, signal, sys, threading, time, warnings

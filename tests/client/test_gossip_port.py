@@ -14,7 +14,7 @@ import masterless
 from tests.cli.scenarios import run_failing
 from tests.client.support import ENVIRONMENT
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 LARGE_VALUE = bytes(4_000_000)
 """A value larger than the socket buffers, so the client is still sending when the node responds."""

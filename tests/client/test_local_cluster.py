@@ -17,7 +17,7 @@ import pytest
 import masterless
 from tests.client.support import ENVIRONMENT, examples, run_python
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 ECHO_ROOM = """\
 import masterless
 class Echo(masterless.JsonRoom):

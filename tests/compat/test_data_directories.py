@@ -33,7 +33,7 @@ from tests.compat.support import (
     with_settings,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 READ, WRITE = ({"Authorization": f"Bearer {tokens()[scope]}"} for scope in ("read", "write"))
 WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(TOKEN_FILE)}

@@ -86,7 +86,6 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.xdist_group("real")
 @pytest.mark.parametrize(
     ("release", "architecture"),
     [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY), ("0dc9d3c8", MAJORITY)],

@@ -20,7 +20,7 @@ from cluster.lab.processes import (
 from cluster.values.members import NodeId
 from tests.runtime.failures import raises_kind
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 
 def command_line(pid: int) -> str:

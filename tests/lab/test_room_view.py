@@ -17,7 +17,7 @@ from tui.cli.http_requests import send_request
 from tui.status.details.room_lanes import locate_room
 from tui.status.health.rooms import check_rooms
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOMS = 24
 N3 = NodeId("n3")
 

@@ -25,7 +25,7 @@ from tests.real.hosts import (
     until_whole,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 ANYWHERE = ("--gossip", "0.0.0.0:7400", "--window", "0.0.0.0:7500")
 

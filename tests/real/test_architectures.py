@@ -8,7 +8,7 @@ from cluster.config import ArchitectureName
 from cluster.values.members import NodeId
 from tests.real.stage import Stage, stage
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 FIXED: tuple[ArchitectureName, ...] = ("single", "primary")

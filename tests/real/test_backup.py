@@ -15,7 +15,7 @@ import pytest
 from masterless import Client
 from tests.client.support import ROOT
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 PAGE = (ROOT / "docs/operations/maintenance.md").read_text("utf-8")
 PROCEDURE = PAGE.partition("## Back up and restore a cluster")[2]

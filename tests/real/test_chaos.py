@@ -22,7 +22,6 @@ from tests.real.stage import Stage, now, stage
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
-    pytest.mark.xdist_group("real"),
     pytest.mark.timeout(900),
 ]
 

@@ -21,7 +21,7 @@ from cluster.lab.lab_facts import LabError
 from cluster.sim.faults import TimedFault
 from tests.runtime.failures import raises_kind
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 SHORT_US = 14 * SECOND

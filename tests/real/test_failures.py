@@ -7,7 +7,7 @@ import pytest
 from cluster.values.members import MemberState, NodeId
 from tests.real.stage import Stage, stage
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 N2, N4 = NodeId("n2"), NodeId("n4")
 

@@ -8,7 +8,7 @@ from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.values.members import MemberState, NodeId
 from tests.real.stage import stage
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 N1, N4 = NodeId("n1"), NodeId("n4")
 

@@ -20,7 +20,7 @@ from tests.real.stage import stage
 from tests.real.test_parent_exit import is_gone
 from tests.runtime.failures import raises_kind
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 

@@ -10,7 +10,7 @@ from tests.real.stage import Stage, now, stage
 from tui.status.health.alarms import alarms
 from tui.status.health.checks import nodes_with_lost_data
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 KEYS = [f"before-{number}" for number in range(40)]

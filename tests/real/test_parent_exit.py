@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 

@@ -17,7 +17,6 @@ from tests.real.hosts import STARTED_WITHIN_S, HostedCluster, Hosts, needs_hosts
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.real,
-    pytest.mark.xdist_group("real"),
     needs_hosts,
 ]
 

@@ -15,7 +15,7 @@ from cluster.api.http_client import HttpApiError
 from cluster.values.snapshot import PathProblemKind
 from tests.real.hosts import STARTED_WITHIN_S, HostedCluster, Hosts, needs_hosts, run
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real"), needs_hosts]
+pytestmark = [pytest.mark.slow, pytest.mark.real, needs_hosts]
 
 REPORTED_WITHIN_S = 45.0
 RULES: dict[str, tuple[PathProblemKind, str]] = {

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 LINE = re.compile(r"\d\d:\d\d:\d\d\.\d{3}  (--|n\d+|cluster)  \S.*")

@@ -13,7 +13,7 @@ import pytest
 
 from tests.compat.support import ROOT, Node, wait_until
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 MAJORITY = ("--architecture", "majority", "--founders", "n1,n2,n3")
 
 

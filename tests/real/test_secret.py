@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 OLD, NEW, OTHER = ("old " * 8, "new " * 8, "another " * 4)
 ROOT = Path(__file__).parents[2]

@@ -15,7 +15,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.values.members import Address
 from tests.cli.test_cluster import nodes, run, run_json
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 __all__ = ["nodes"]
 

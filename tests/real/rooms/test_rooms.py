@@ -12,7 +12,7 @@ from cluster.values.members import NodeId
 from tests.real.rooms.players import Players
 from tests.real.stage import Stage, stage
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 @asynccontextmanager

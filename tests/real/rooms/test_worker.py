@@ -25,7 +25,7 @@ from cluster.config import DEMO
 from cluster.runtime.rooms.files import RoomFileError
 from cluster.runtime.rooms.host import RoomHost
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real]
 
 ROOT = Path(__file__).parents[3]
 ROOMS = """

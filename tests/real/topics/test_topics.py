@@ -17,7 +17,7 @@ from cluster.lab.lab_facts import LabFactEmitter
 from cluster.values.members import Address, NodeId
 from tests.runtime.soon import soon
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 NODES = 5
 EACH = 60

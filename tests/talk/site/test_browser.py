@@ -49,7 +49,6 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("npm"), reason="npm is not installed"),
     pytest.mark.slow,
     pytest.mark.real,
-    pytest.mark.xdist_group("site"),
     pytest.mark.timeout(1_800),
 ]
 VERDICT = "document.getElementById('verdict').textContent"
