@@ -38,7 +38,7 @@ new_enough() {
 }
 
 find_python() {
-    for name in python3.13 python3.12 python3.11 python3 python; do
+    for name in python3.13 python3.12 python3.11 python3.14 python3.15 python3 python; do
         if command -v "$name" >/dev/null 2>&1 && new_enough "$name"; then
             command -v "$name"
             return
@@ -68,11 +68,12 @@ empty_venv() {
 make_venv() {
     empty_venv
     base_python=$(find_python)
-    if [ -n "$has_uv" ] && uv venv --quiet --allow-existing --python "${base_python:->=3.11}" "$venv" 2>/dev/null; then
+    if [ -n "$has_uv" ] && uv venv --quiet --allow-existing --python "${base_python:->=3.11}" "$venv" >&2; then
         return
     fi
     if [ -z "$base_python" ]; then
         version=$(python3 --version 2>/dev/null || echo "no Python")
+        [ -z "$has_uv" ] || fail "this machine has $version, and uv could not set up Python 3.11 or newer (see above)."
         fail "Python 3.11 or newer is required, but this machine has $version. Install Python or uv, and try again."
     fi
     # With quiet_venv, Ctrl-C prints no traceback. The next run recreates a partial environment.
@@ -87,9 +88,9 @@ make_venv() {
 
 # Reads pip's output, whose last line must be "exit N", and shows the current package. On a
 # terminal, the progress stays on one line. If N is not 0, prints the last lines of the output and
-# fails. This is a shell loop because some versions of awk buffer their input.
+# fails with the cause. This is a shell loop because some versions of awk buffer their input.
 progress() {
-    from='  ' to='\n' number=0 kept=0 last=
+    from='  ' to='\n' number=0 kept=0 last= cause=
     if [ -t 2 ] && [ "${TERM:-dumb}" != dumb ]; then from='\r  ' to='\033[K'; fi
     while IFS= read -r line && [ "${line#exit [0-9]}" = "$line" ]; do
         last="$last$line$newline"
@@ -97,16 +98,40 @@ progress() {
         [ "$kept" -le 12 ] || last=${last#*"$newline"}
         case $line in
             "Collecting "*)
+                cause= # pip has recovered from any earlier problem.
                 number=$((number + 1))
                 line=${line#Collecting }
                 printf "$from%s (%s of %s)$to" "${line%% *}" "$number" "$(grep -c == "$wanted")" >&2
                 ;;
             "Installing collected"*) printf "${from}unpacking$to" >&2 ;;
+            *) note_cause "$line" ;;
         esac
     done
     [ "$to" = '\n' ] || printf '\r\033[K' >&2
-    [ "$line" = "exit 0" ] || printf '%s' "$last" >&2
-    [ "$line" = "exit 0" ]
+    [ "$line" != "exit 0" ] || return 0
+    printf '%s' "$last" >&2
+    fail "$install_error ${cause:-pip ended with status ${line#exit }, and its last messages are above.}"
+}
+
+# note_cause LINE: sets $cause if a line of pip's output identifies one. pip has the same exit status
+# for all failures, and its last line reports a missing package even if the network is down.
+note_cause() {
+    case $1 in
+        *"[Errno 28]"* | *"quota exceeded"*)
+            cause="The disk is full. Free some space in $here and ${TMPDIR:-/tmp}, and try again." ;;
+        *"[Errno 13]"* | *"[Errno 30]"*)
+            cause="A file is not writable. Check the permissions of the path that pip reported." ;;
+        *CERTIFICATE_VERIFY_FAILED*)
+            cause="The certificate of the package index is not trusted. Set PIP_CERT to the file of its CA." ;;
+        *"Retrying ("* | *ReadTimeoutError* | *ConnectionError*)
+            cause="The package index is unreachable. Check the network connection and any proxy, and try again." ;;
+        *"different "[Pp]ython*)
+            cause="A pinned package does not support $("$python" --version). Use a Python from 3.11.2 to 3.15." ;;
+        *subprocess-exited-with-error*)
+            cause=${cause:-"A package has no wheel for this system and $("$python" --version), and could not be built. Install a C compiler and the Python headers, and try again."} ;;
+        *"No matching distribution found for "*)
+            cause=${cause:-"The package index does not offer ${1##* for } for this system and $("$python" --version)."} ;;
+    esac
 }
 
 newline='
@@ -121,7 +146,7 @@ install() {
         if uv pip install --python "$python" --compile-bytecode -r "$wanted" >&2; then
             return
         fi
-        [ -n "$(find_python)" ] || fail "$install_error"
+        [ -n "$(find_python)" ] || fail "$install_error uv has printed the cause above."
         log "uv could not install the packages; trying pip ..."
         has_uv=
         if ! has_pip; then
@@ -131,11 +156,10 @@ install() {
     fi
     select_requirements "$1"
     { run_pip install --disable-pip-version-check --progress-bar off -r "$wanted" 2>&1 &&
-        echo "exit 0" || echo "exit 1"; } | progress ||
-        fail "$install_error"
+        echo "exit 0" || echo "exit $?"; } | progress || exit 1
 }
 
-install_error="installing the packages failed (see above). Check the network connection, and try again."
+install_error="installing the packages failed."
 
 # select_requirements SECTIONS: writes the required part of the lock file to $wanted.
 select_requirements() {

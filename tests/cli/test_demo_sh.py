@@ -280,6 +280,30 @@ def test_failed_installation_is_reported_and_retried_on_the_next_run(checkout: C
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
 
+@pytest.mark.parametrize(
+    ("pip_output", "cause"),
+    [
+        ("WARNING: Retrying (Retry(total=0))\nNo matching distribution found for a==1", "network"),
+        ("WARNING: Retrying (Retry(total=0)) CERTIFICATE_VERIFY_FAILED", "PIP_CERT"),
+        ("WARNING: Retrying (Retry(total=4))\nCollecting a\nERROR: unusual", "status 7"),
+        ("ERROR: No matching distribution found for a==1", "does not offer a==1"),
+        ("ERROR: Package a requires a different Python", "does not support"),
+        ("OSError: [Errno 28] No space left on device", "disk is full"),
+        ("OSError: [Errno 13] Permission denied", "not writable"),
+        ("error: subprocess-exited-with-error", "could not be built"),
+    ],
+)
+def test_failed_installation_states_its_cause(tmp_path: Path, pip_output: str, cause: str) -> None:
+    checkout = Checkout(tmp_path)
+    checkout.tool("python3.15", STUB_SYSTEM_PYTHON)
+    checkout.tool("stub-python", '#!/bin/sh\n[ "$2" = pip ] || exit 0\necho "$OUTPUT"\nexit 7\n')
+    failed = checkout.run(OUTPUT=pip_output)
+    assert failed.returncode == 1
+    assert pip_output in failed.stderr
+    assert cause in failed.stderr.splitlines()[-1]
+    assert not list(checkout.root.glob(".venv-*"))
+
+
 def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
     checkout.tool("python3.12", STUB_SYSTEM_PYTHON)
     ran = checkout.run(UV_FAILS="1")

@@ -6,6 +6,7 @@ import json
 import re
 import tomllib
 from collections.abc import Iterable, Iterator
+from inspect import cleandoc
 from pathlib import Path
 from typing import get_args
 
@@ -139,6 +140,9 @@ def render() -> str:
 def render_schema() -> str:
     """Return the JSON Schema of the status object, with a description of every field."""
     schema = msgspec.json.schema(Status)
+    for definition in schema["$defs"].values():
+        if "description" in definition:  # Python keeps a docstring's indentation before 3.13.
+            definition["description"] = cleandoc(definition["description"]).strip()
     for name, struct in _objects().items():
         definition = schema["$defs"][struct.cls.__name__]
         for key, text in _field_descriptions(name, struct).items():

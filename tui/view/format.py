@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence, Sized
-from os.path import commonprefix
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
@@ -226,10 +225,21 @@ def _last_octets(name: str, count: int) -> str:
     return "." + ".".join(octets[-count:]) if is_address else name
 
 
+def common_prefix_length(sequences: Iterable[Sequence[str]]) -> int:
+    """Return the number of leading items that are equal in all sequences."""
+    length = 0
+    for items in zip(*sequences, strict=False):
+        if len(set(items)) > 1:
+            break
+        length += 1
+    return length
+
+
 def _strip_common_affixes(names: list[str]) -> list[str]:
     """Remove the words and numbers with which all names begin or end, such as "web-" in "web-11"."""
     words = [_WORD.findall(name) for name in names]
-    start, end = len(commonprefix(words)), len(commonprefix([each[::-1] for each in words]))  # noqa: RUF071
+    start = common_prefix_length(words)
+    end = common_prefix_length(each[::-1] for each in words)
     rests = ["".join(each[start : len(each) - end]) for each in words]
     return rests if all(rests) else names
 

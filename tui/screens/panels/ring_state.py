@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from functools import lru_cache
-from os.path import commonprefix
 from string import digits
 from typing import Final, NamedTuple
 
@@ -31,7 +30,7 @@ from tui.status.state.placement import (
     owned_partitions,
 )
 from tui.status.state.system import engine_info
-from tui.view.format import abbreviate_names
+from tui.view.format import abbreviate_names, common_prefix_length
 from tui.view.memo import IdentityCache
 
 _CONDITIONS: Final[dict[StateName, Condition]] = {
@@ -200,7 +199,8 @@ def node_initials(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
     if not 1 < len(names) <= _MARKED_NODES_MAX:
         return {}
     labels = list(node_labels(names, LABEL_WIDTH).values())
-    for start in (len(commonprefix(labels).rstrip(digits)), len(commonprefix(labels))):  # noqa: RUF071
+    prefix = labels[0][: common_prefix_length(labels)]
+    for start in (len(prefix.rstrip(digits)), len(prefix)):
         marks = [match[0] for label in labels if (match := _MARK.match(label, start))]
         if len({*marks}) == len(names) and max(map(len, marks)) <= 2:
             return dict(zip(names, marks, strict=True))
