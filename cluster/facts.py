@@ -60,6 +60,7 @@ from cluster.values.snapshot import (
     TreeComparison,
     VotingState,
 )
+from cluster.values.writes import NodeWrites, WriteSpan
 
 Basis = Literal["reported", "inferred", "polled"]
 
@@ -1077,6 +1078,34 @@ class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):
     """
 
 
+class WritesCounted(Struct, frozen=True, array_like=True, tag="writes.count"):
+    """A workload's totals for each node that it writes through. An omitted node is unchanged."""
+
+    nodes: tuple[NodeWrites, ...]
+    source: str = ""
+    """The name of the workload's file, or an empty string for a built-in workload."""
+    reads_back: bool = True
+    """Whether the workload can read its writes back."""
+
+
+class WritesAudited(Struct, frozen=True, array_like=True, tag="writes.audit"):
+    """A workload read its acknowledged writes back. The result replaces that of earlier audits."""
+
+    checked: int
+    lost: int = 0
+    """Number of writes that no node has."""
+    missing: int = 0
+    """Number of writes that only some nodes have."""
+    unreadable: int = 0
+    """Number of writes whose reads failed."""
+    spans: tuple[WriteSpan, ...] = ()
+    """When and through which nodes those writes were acknowledged."""
+    after: str = ""
+    """The faults that preceded the audit, such as "partition n1, heal"."""
+    sampled: bool = False
+    """Whether this is an audit of the quiz workload, which may read only a sample."""
+
+
 class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):
     """A client queried a quiz room for the number of answers that it stores."""
 
@@ -1259,6 +1288,8 @@ Payload = (
     | WindowTried
     | ClockCompared
     | WorkloadCounted
+    | WritesCounted
+    | WritesAudited
     | RoomCounted
     | WatchSampled
     | ServiceObserved

@@ -88,6 +88,8 @@ from cluster.facts import (
     WindowClosed,
     WindowTried,
     WorkloadCounted,
+    WritesAudited,
+    WritesCounted,
     WritesDiscarded,
 )
 from cluster.values.evidence import Evidence, Requirement
@@ -108,6 +110,7 @@ from cluster.values.observed import (
 from cluster.values.pipelines import StageRow
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, HintCount, OperationRates
+from cluster.values.writes import NodeWrites, WriteSpan
 from tests.tui.story import SECOND, START, table
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -178,6 +181,8 @@ EVERY: list[Payload] = [
     ClockCompared(N2, 4_000_000),
     RoomCounted("room-7", "heir", 20, 20),
     WorkloadCounted(10, 0, 0, 0, 10, 500_000, 5, 5),
+    WritesCounted((NodeWrites(N1, 10, 1, 2, 500_000),), "workload.exs"),
+    WritesAudited(10, lost=2, spans=(WriteSpan(N1, START, START, 2),), after="kill n2"),
     NameClaimed("room-7", Token(2, N1, 7), Token(1, N2, 7)),
     NameWon("room-7", Token(2, N1, 7), Token(1, N2, 7)),
     NameLost("room-7", Token(1, N1, 7), N2),

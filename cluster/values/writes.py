@@ -1,0 +1,35 @@
+"""The outcomes of clients' writes, by the node through which they were sent."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.values.members import NodeId
+
+WriteState = Literal["lost", "missing", "unreadable"]
+"""What an audit found: no node has the write, only some nodes have it, or reading it failed."""
+
+
+class NodeWrites(Struct, frozen=True, array_like=True, gc=False):
+    """The totals of the writes through one node, since the workload started."""
+
+    node: NodeId
+    acknowledged: int = 0
+    refused: int = 0
+    unknown: int = 0
+    """Number of writes that might have been applied, such as those that timed out."""
+    longest_outage_us: int = 0
+    current_outage_us: int = 0
+    """Time for which writes have been failing or waiting without any acknowledgement."""
+
+
+class WriteSpan(Struct, frozen=True, array_like=True, gc=False):
+    """Writes that one node acknowledged between two times, and that failed an audit."""
+
+    node: NodeId
+    first_at: int
+    last_at: int
+    count: int
+    state: WriteState = "lost"

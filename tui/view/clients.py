@@ -1,0 +1,42 @@
+"""What the clients of a workload experienced, with one lane for each node."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.facts import WritesAudited
+from cluster.values.writes import NodeWrites
+from tui.view.rooms import NodeKey
+
+PERIODS_MAX: Final = 120
+"""Maximum number of periods in a lane. A lane without failures needs only one."""
+
+
+class WritePeriod(Struct, frozen=True, array_like=True, gc=False):
+    """A period in which all, some or none of the writes through a node were acknowledged."""
+
+    began: int
+    ended: int
+    acknowledged: int
+    failed: int
+    """Number of writes that were refused or timed out. Both counts are 0 if writes only waited."""
+
+
+class ClientLane(Struct, frozen=True, gc=False):
+    totals: NodeWrites
+    periods: tuple[WritePeriod, ...] = ()
+    """The latest periods, oldest first. No write was sent in the gaps between them."""
+
+
+class ClientsView(Struct, frozen=True, gc=False):
+    lanes: dict[NodeKey, ClientLane] = {}
+    """The lanes by node. Empty if no workload runs."""
+    source: str = ""
+    """The name of the workload's file, or an empty string for a built-in workload."""
+    reads_back: bool = True
+    counted_at: int = 0
+    audit: WritesAudited | None = None
+    """The result of the latest audit."""
+    audited_at: int = 0
