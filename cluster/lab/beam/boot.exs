@@ -17,12 +17,14 @@ if System.get_env("MASTERLESS_NODE") do
 end
 
 # Like libcluster, connect before the application's processes start, and then keep reconnecting.
+# While the file `alone` exists, the node behaves as if it hadn't discovered any peer yet.
 peers = Path.join(directory, "peers")
+alone = Path.join([directory, name, "alone"])
 
 if System.get_env("MASTERLESS_NODE") && File.exists?(peers) do
   unconnected = fn ->
     listed = peers |> File.read!() |> String.split() |> Enum.map(&String.to_atom/1)
-    listed -- [node() | Node.list()]
+    if File.exists?(alone), do: [], else: listed -- [node() | Node.list()]
   end
 
   first =

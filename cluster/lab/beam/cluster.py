@@ -1,8 +1,9 @@
 """A local cluster whose nodes run a Mix project. `Lab` supplies the faults and their undo steps.
 
 The project is compiled once, into a temporary directory, and each node then runs `mix run` in the
-project's directory. `boot.exs` runs first and starts distribution. The temporary directory also has
-the cookie, the list of peers, and each node's log, Mnesia data and script for a remote shell.
+project's directory. `boot.exs` runs first and starts distribution, and `start.exs` starts the
+applications. The temporary directory also has the cookie, the list of peers, and each node's log,
+Mnesia data and script for a remote shell.
 """
 
 from __future__ import annotations
@@ -44,13 +45,13 @@ UNSUPPORTED: Final = {
 RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
 _BOOT: Final = Path(__file__).with_name("boot.exs")
 _RUN: Final = ("-r", str(_BOOT), "-S", "mix", "run", "--no-compile", "--no-deps-check")
-_REPORT_READY: Final = (
-    'File.write!(System.fetch_env!("MASTERLESS_READY"), '
-    '[Path.expand("../../bin:", :code.lib_dir(:elixir)), System.fetch_env!("PATH"), 0])'
+_START: Final = Path(__file__).with_name("start.exs")
+ALONE_MAX_S: Final = 20.0
+"""Seconds after which a node that starts alone gets peers, in case its application waits for them."""
+_PORT_ADVICE: Final = (
+    "A port is already in use, and each node needs its own. Make the project read PORT, or set the "
+    "variable that it reads with --env 'NAME={port}'. For a second port, use --env 'NAME=91{node}0'."
 )
-"""Elixir code that runs once the applications have started. It writes a search path that finds
-`iex` without a version manager, followed by a zero byte.
-"""
 
 
 class StartError(LabError):
@@ -85,6 +86,8 @@ class BeamLab(Lab):
         self.network = BeamNetwork(self.nodes, facts, self._undo_stack)
         self.links: LabNetworkFaults = self.network
         self.cookie_file = self.root / ".erlang.cookie"
+        self.helper_log = self.root / "helper.log"
+        self._reserved_ports: dict[int, int] = {}
         self.ports: dict[NodeId, int] = {}
         """The value of `PORT` for each node."""
         self.observer_port = 0
@@ -143,11 +146,15 @@ class BeamLab(Lab):
         try:
             if self._cleanup is None:
                 await self.compile()
-            nodes = [self.nodes.create_node() for _ in range(self.beam.nodes)]
-            await self._run_concurrently(self._start_node(node, ()) for node in nodes)
+            return await self.start_nodes()
         except BaseException:
             await self.stop()
             raise
+
+    async def start_nodes(self) -> tuple[StartedNode, ...]:
+        """Start the nodes of a compiled project. After a failure, their logs remain until `stop`."""
+        nodes = [self.nodes.create_node() for _ in range(self.beam.nodes)]
+        await self._run_concurrently(self._start_node(node, ()) for node in nodes)
         return tuple(node.process.ready for node in nodes if node.process is not None)
 
     async def start_client(self, script: str) -> Process:
@@ -160,6 +167,38 @@ class BeamLab(Lab):
         variables = self._node_environment(name, self.observer_port)
         self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, DEVNULL))
         return self._helpers[-1]
+
+    async def start_helper(self, script: Path, *arguments: str) -> Process:
+        """Like `start_client`, but run the script without the project, and append its standard
+        error to `helper_log`. By default, libring ignores the helper's name.
+        """
+        name = NodeId(f"remsh-masterless-helper{len(self._helpers)}@{self.beam.host}")
+        flags = f"-nocookie {self._erl_flags()} -hidden"
+        command = ["elixir", "--erl", flags, "-r", str(_BOOT), str(script), *arguments]
+        variables = self._node_environment(name, self.observer_port)
+        with self.helper_log.open("ab") as log:
+            self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, log.fileno()))
+        return self._helpers[-1]
+
+    async def restart_alone(self, name: NodeId) -> OutcomeMessage:
+        """Restart a node whose application starts before it has peers, as with discovery by DNS.
+
+        The application itself can still connect to its peers while it starts.
+        """
+        marker = self.nodes.get(name).data / "alone"
+
+        def allow_discovery() -> None:
+            self.network.undiscovered.discard(name)
+            marker.unlink(missing_ok=True)
+
+        marker.touch()
+        self.network.undiscovered.add(name)
+        timer = asyncio.get_running_loop().call_later(ALONE_MAX_S, allow_discovery)
+        try:
+            return await self.restart(name)
+        finally:
+            timer.cancel()
+            allow_discovery()
 
     async def stop(self) -> None:
         await asyncio.gather(*map(kill_child, self._helpers))
@@ -176,6 +215,11 @@ class BeamLab(Lab):
     def log_path(self, name: NodeId) -> Path:
         return self.root / name / "log"
 
+    def log_sizes(self) -> dict[NodeId, int]:
+        """Return the size in bytes of the log of each node that was ever started."""
+        paths = {name: self.log_path(name) for name in self.ports}
+        return {name: path.stat().st_size for name, path in paths.items() if path.exists()}
+
     def remote_shell_path(self, name: NodeId) -> Path:
         """Return the path of a script that opens a remote `iex` shell on a node."""
         return self.root / f"iex-{name.partition('@')[0]}"
@@ -191,17 +235,17 @@ class BeamLab(Lab):
         self._save_members()
         ready, log = node.data / "ready", self.log_path(node.name)
         ready.write_bytes(b"")
-        if node.name not in self.ports:
-            self.ports[node.name] = self._choose_port(node.number)
-        variables = self._node_environment(node.name, await self.network.epmd_port(node.name)) | {
-            "PORT": str(self.ports[node.name]),
+        self.ports[node.name] = self._port(node.number)
+        variables = self._project_environment(node.number)
+        own_flags = variables.get("ERL_AFLAGS", os.getenv("ERL_AFLAGS", ""))
+        variables |= self._node_environment(node.name, await self.network.epmd_port(node.name)) | {
             "MASTERLESS_NODE": str(node.number),
             "MASTERLESS_READY": str(ready),
             # Mnesia would otherwise write to the project's directory.
-            "ERL_AFLAGS": f"-mnesia dir '\"{node.data}/mnesia\"' {os.getenv('ERL_AFLAGS', '')}",
+            "ERL_AFLAGS": f"-mnesia dir '\"{node.data}/mnesia\"' {own_flags}",
         }
         flags = f"-nocookie {self._erl_flags()} {self.beam.erl_flags}"
-        command = ["elixir", "--erl", flags, *_RUN, "--no-halt", "-e", _REPORT_READY]
+        command = ["elixir", "--erl", flags, *_RUN, "--no-halt", "--no-start", str(_START)]
         with log.open("ab") as output:
             offset = output.tell()
             process = await self._spawn(command, variables, PIPE, output)
@@ -212,9 +256,10 @@ class BeamLab(Lab):
                 if is_late or process.returncode is not None:
                     message = f"{node.name} did not start" + f" in {START_TIMEOUT_S:g} s" * is_late
                     printed = "\n".join(read_tail(log, offset))
-                    raise StartError(
-                        f"{message}. See its output for the reason.", printed, kind="not-started"
-                    )
+                    advice = "See its output for the reason."
+                    if "eaddrinuse" in printed or "already in use" in printed:
+                        advice = _PORT_ADVICE
+                    raise StartError(f"{message}. {advice}", printed, kind="not-started")
                 await asyncio.sleep(0.05)
         except BaseException:
             await kill_child(process)
@@ -228,13 +273,22 @@ class BeamLab(Lab):
             process, started, asyncio.create_task(cap_size_and_get_last_line(log, process))
         )
 
+    def _project_environment(self, node_number: int) -> dict[str, str]:
+        port = self._port(node_number)
+        return self.beam.environment_for(node_number, port) | {"PORT": str(port)}
+
+    def _port(self, node_number: int) -> int:
+        if node_number not in self._reserved_ports:
+            self._reserved_ports[node_number] = self._choose_port(node_number)
+        return self._reserved_ports[node_number]
+
     def _choose_port(self, node_number: int) -> int:
         """Return a free port, or count up from the user's own `PORT`."""
         if first := os.getenv("PORT"):
             return int(first) + node_number - 1
         for port in secrets.SystemRandom().sample(PORTS, 100):
             with suppress(OSError), socket.create_server((LOOPBACK, port)):
-                if port not in self.ports.values():
+                if port not in self._reserved_ports.values():
                     return port
         raise LabError("No free port was found. Set PORT to the first one.", kind="no-port")
 
@@ -277,7 +331,11 @@ class BeamLab(Lab):
             "MIX_OS_CONCURRENCY_LOCK": "0",  # The lock would leave files behind.
             "ERL_CRASH_DUMP": os.devnull,
         }
-        own = {**self.beam.environment, **environment, RUN_VARIABLE: str(self.root)}
+        own = {
+            **self.beam.environment_for(1, self._port(1)),
+            **environment,
+            RUN_VARIABLE: str(self.root),
+        }
         process = await asyncio.create_subprocess_exec(
             *command,
             cwd=self.beam.project,

@@ -50,6 +50,8 @@ class BeamNetwork(LabNetworkFaults):
     def __init__(self, nodes: LabNodes, facts: LabFactEmitter, undo_stack: UndoStack) -> None:
         super().__init__(nodes, facts, undo_stack)
         self._registered: dict[bytes, _EpmdRegistration] = {}
+        self.undiscovered: set[NodeId] = set()
+        """The nodes that their peers can't look up. A node's own first lookup removes it."""
         self._creations = count(4)  # Lower numbers belong to an older protocol.
         self._ports: dict[object, int] = {}
         self._servers: list[asyncio.Server] = []
@@ -143,6 +145,9 @@ class BeamNetwork(LabNetworkFaults):
         entry = self._registered.get(target_name)
         if entry is None or requester is None:
             return FOUND + entry.port.to_bytes(2) + entry.details if entry else NOT_FOUND
+        self.undiscovered.discard(requester)
+        if entry.node in self.undiscovered:
+            return NOT_FOUND
         link = ((requester, entry.node), (entry.node, requester))
         if not all(starmap(self.is_link_up, link)):
             await _wait_for_first(

@@ -33,7 +33,16 @@ class BeamOptions(Struct, frozen=True):
     erl_flags: str = ""
     """Additional flags for the nodes' runtime systems."""
     environment: dict[str, str] = {}
-    """Additional environment variables for the compiler and the nodes."""
+    """Additional environment variables for the compiler and the nodes. In a value, `{port}` stands
+    for the node's `PORT`, and `{node}` for its number. The compiler gets the first node's values.
+    """
+
+    def environment_for(self, number: int, port: int) -> dict[str, str]:
+        """Return `environment` with the values of one node."""
+        return {
+            name: value.replace("{port}", str(port)).replace("{node}", str(number))
+            for name, value in self.environment.items()
+        }
 
     @property
     def host(self) -> str:

@@ -16,7 +16,8 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.plan import FaultStep
+from tui.cli.mix.evidence import FailureEvidence, InjectedFault, exception_lines, location_lines
+from tui.cli.mix.plan import START_ALONE, FaultStep
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.mix.timeline import (
     NAMES_SHOWN,
@@ -57,6 +58,7 @@ class CheckResult(Struct, frozen=True):
     checked_names: int = 0
     """The number of `:global` and Horde names that had to survive the faults."""
     not_taken_over: list[ProcessOutage] = []
+    evidence: FailureEvidence | None = None
 
 
 class FaultTest:
@@ -67,6 +69,8 @@ class FaultTest:
         self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
         self._as_json = as_json
         self._events: list[TimelineEvent] = []
+        self.failed_faults: list[InjectedFault] = []
+        """The faults since the cluster last recovered."""
         self._busiest_first: list[NodeId] = []
         self._timeline = Timeline(self._on_event, clock.now())
 
@@ -78,19 +82,20 @@ class FaultTest:
 
     async def run(self, steps: Sequence[FaultStep]) -> ExitStatus:
         """Run the steps, print the result and return the exit status."""
+        return print_check_result(await self.check(steps), as_json=self._as_json)
+
+    async def check(self, steps: Sequence[FaultStep]) -> CheckResult:
         following = asyncio.create_task(self._stream_facts_to_timeline())
         injecting = asyncio.create_task(self._run_steps(steps))
         try:
             await asyncio.wait([following, injecting], return_when=asyncio.FIRST_COMPLETED)
             if following.done():
                 following.result()
-            result = self._build_result(injecting.result())
+            return self._build_result(injecting.result())
         finally:
             following.cancel()
             injecting.cancel()
             await asyncio.wait([following, injecting])
-        print_result(to_json(result) if self._as_json else _result_lines(result))
-        return EXIT_OK if result.passed else EXIT_FAILURE
 
     async def _stream_facts_to_timeline(self) -> None:
         session, timeline = self._session, self._timeline
@@ -117,11 +122,16 @@ class FaultTest:
         for step in steps:
             await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
             arguments = step.target_nodes(self._busiest_first)
-            command = " ".join((step.order, *arguments))
+            command = " ".join((START_ALONE if step.alone else step.order, *arguments))
+            second = (clock.now() - timeline.began) / 1e6
+            self.failed_faults.append(InjectedFault(second, command, self._session.lab.log_sizes()))
             timeline.record_expected_processes(clock.now())
             timeline.emit_event("fault", f"Fault: {command}", clock.now())
             try:
-                await self._session.lab.inject(step.order, *arguments)
+                if step.alone:
+                    await self._session.lab.restart_alone(arguments[0])
+                else:
+                    await self._session.lab.inject(step.order, *arguments)
             except LabError as error:
                 if isinstance(error, StartError):
                     print_mix_output(f"{error.output}\n".encode())
@@ -136,6 +146,7 @@ class FaultTest:
                         reason = "a link is still cut"
                     return f"The cluster did not settle within {limit}: {reason}."
                 self._on_settled(clock.now())
+                self.failed_faults.clear()
         return ""
 
     async def _wait_for_fault_detection(self) -> None:
@@ -187,6 +198,14 @@ class FaultTest:
             timeline.checked_process_count,
             list(timeline.outages.values()),
         )
+
+
+def print_check_result(result: CheckResult, *, as_json: bool) -> ExitStatus:
+    lines = _result_lines(result)
+    if result.evidence is not None:
+        lines = [*exception_lines(result.evidence), *lines, *location_lines(result.evidence)]
+    print_result(to_json(result) if as_json else lines)
+    return EXIT_OK if result.passed else EXIT_FAILURE
 
 
 def _result_lines(result: CheckResult) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 from pathlib import Path
 
 from cluster.errors import ExitStatus
@@ -27,6 +28,9 @@ def add_mix_command(commands: Commands) -> None:
         help="Let the application connect and reconnect the nodes, for example with libcluster")  # fmt: skip
     add("--default-ticktime", action="store_true",
         help="Keep OTP's net_ticktime of 60 seconds, instead of shortening it to 4")  # fmt: skip
+    add("--env", action="append", type=_check_variable, metavar="NAME=VALUE",
+        help="Environment variable for the nodes, in which {port} is the node's PORT and {node} is "
+        "its number. Can be repeated. Example: 'HTTP_PORT={port}'")  # fmt: skip
     add("--record", type=Path, metavar="FILE.rec", help="Also record the run to a new file")
     add("--check", action="store_true",
         help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
@@ -37,6 +41,22 @@ def add_mix_command(commands: Commands) -> None:
         help="Longest time that --check waits for the cluster to settle (default: 30)")  # fmt: skip
     add("--json", action="store_true", help="Print the result of --check as JSON")
     add_appearance_options(parser)
+
+
+def _check_variable(text: str) -> str:
+    name, separator, value = text.partition("=")
+    unknown = re.search(r"\{(?!port\}|node\})[A-Za-z]\w*\}", value)
+    if not separator or not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
+        problem = f"{text!r} is not NAME=VALUE, such as 'HTTP_PORT={{port}}'"
+    elif name == "PORT" and value != "{port}":
+        problem = "each node gets its own PORT. To choose the first one, set PORT in your shell"
+    elif name.startswith("MASTERLESS_") or name == "ERL_EPMD_PORT":
+        problem = f"masterless sets {name} itself. Use another variable"
+    elif unknown:
+        problem = f"unknown placeholder {unknown[0]}. Use {{port}} or {{node}}"
+    else:
+        return text
+    raise argparse.ArgumentTypeError(problem)
 
 
 def mix_command(args: argparse.Namespace) -> ExitStatus:

@@ -20,6 +20,7 @@ BUSIEST: Final = NodeId("*")
 """Stands for the node that ran the most named processes when the cluster last settled. Each
 repetition in a step stands for the next busiest node.
 """
+START_ALONE: Final = "start-alone"
 
 
 class FaultStep(NamedTuple):
@@ -31,6 +32,8 @@ class FaultStep(NamedTuple):
     """Seconds to wait after the step."""
     settles: bool = False
     """Whether the cluster must settle after the step."""
+    alone: bool = False
+    """Whether a `start` lets the application start before the node has peers."""
 
     def target_nodes(self, nodes_by_load: Sequence[NodeId]) -> list[NodeId]:
         """Return the arguments with a node in the place of each `BUSIEST`."""
@@ -38,9 +41,10 @@ class FaultStep(NamedTuple):
         return [next(nodes) if each == BUSIEST else each for each in self.arguments]
 
 
-def default_fault_steps(options: BeamOptions) -> list[FaultStep]:
+def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> list[FaultStep]:
     """Return a kill, a rolling restart, a split and a pause. The cluster must settle after each.
 
+    `late_join` adds a restart in which the application starts before its node has peers.
     The pause is last, because `global` itself sometimes doesn't recover from it.
     """
     names = [options.node_name(number + 1) for number in range(options.nodes)]
@@ -54,6 +58,9 @@ def default_fault_steps(options: BeamOptions) -> list[FaultStep]:
     ]
     for name in names:
         steps += [FaultStep("leave", (name,)), FaultStep("start", (name,), settles=True)]
+    if late_join:
+        last = (names[-1],)
+        steps += [FaultStep("leave", last), FaultStep("start", last, settles=True, alone=True)]
     steps += [FaultStep("partition", minority, hold_s=silent_s), FaultStep("heal", settles=True)]
     return [
         *steps,
@@ -73,10 +80,13 @@ def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> lis
     steps: list[FaultStep] = []
     for planned in parse_fault_plan(inject_args, sys.maxsize):
         text = re.sub(r"(?<![\w@.-])n([1-9][0-9]?)(?![\w@])", full_name, planned.text)
+        alone = text.split()[:1] == [START_ALONE]
+        if alone:
+            text = text.replace(START_ALONE, "start", 1)
         order, words = parse_fault_and_args(planned._replace(text=text), names)
         if order in UNSUPPORTED:
             raise CommandError(f"--inject: {unsupported_fault_message(order)}", EXIT_USAGE)
         if order == "add":
             names.append(options.node_name(len(names) + 1))
-        steps.append(FaultStep(order, tuple(map(NodeId, words)), planned.at_us / 1e6))
+        steps.append(FaultStep(order, tuple(map(NodeId, words)), planned.at_us / 1e6, alone=alone))
     return [*steps[:-1], steps[-1]._replace(settles=True)]

@@ -7,6 +7,9 @@ import asyncio
 from collections.abc import Coroutine, Generator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
 
 from cluster.errors import ExitStatus
 from cluster.lab.beam.cluster import StartError
@@ -17,7 +20,8 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
-from tui.cli.mix.check import CheckResult, FaultTest
+from tui.cli.mix.check import CheckResult, FaultTest, print_check_result
+from tui.cli.mix.evidence import collect_evidence, location_lines
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
@@ -28,6 +32,8 @@ from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
 from tui.terminal import is_ansi_terminal
 
+_USAGE_ERRORS: Final = ("bad-name", "bad-node-count", "bad-port", "no-project")
+
 
 async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
     names = tuple(name.strip() for name in args.names.split(",")) if args.names else ()
@@ -37,7 +43,9 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         names,
         connect=not args.no_connect,
         tick_s=None if args.default_ticktime else SHORT_TICK_S,
+        environment=dict(variable.split("=", 1) for variable in args.env or ()),
     )
+    evidence = None
     try:
         session = MixSession(options)
         steps = []
@@ -53,37 +61,57 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         try:
             if await _run_until_signal(session.start()) == INTERRUPTED:
                 return INTERRUPTED
+            if args.check:
+                return await _run_until_signal(_run_check(session, args, steps))
             with _record_session(session, args.record):
-                return await _run_session(session, args, steps, appearance)
+                return await _run_session(session, appearance)
+        except StartError:
+            if args.check and session.lab.log_sizes():
+                evidence = collect_evidence(session.lab, args, (), None)
+            raise
         finally:
             with listen_for_stop_signals():  # A second Ctrl-C must not interrupt the cleanup.
                 await session.lab.stop()
     except LabError as error:
         if isinstance(error, StartError) and error.output:
             print_mix_output(f"{error.output}\n".encode())
-        is_usage = error.kind in ("bad-name", "bad-node-count", "bad-port", "no-project")
         if args.json:
-            tick_s = options.tick_s or OTP_TICK_S
-            print_result(to_json(CheckResult(False, str(error), [], [], [], tick_s, [])))
-        raise CommandError(str(error), EXIT_USAGE if is_usage else EXIT_FAILURE) from None
+            result = CheckResult(False, str(error), [], [], [], options.tick_s or OTP_TICK_S, [])
+            print_result(to_json(replace(result, evidence=evidence)))
+        elif evidence is not None:
+            warn("\n".join(location_lines(evidence)))
+        status = EXIT_USAGE if error.kind in _USAGE_ERRORS else EXIT_FAILURE
+        raise CommandError(str(error), status) from None
 
 
-async def _run_session(
-    session: MixSession,
-    args: argparse.Namespace,
-    steps: list[FaultStep],
-    appearance: AppearanceOptions,
-) -> ExitStatus:
-    options = session.lab.beam
-    note = f"net_ticktime is {OTP_TICK_S} s, so the nodes need about a minute to notice a split."
+def _tick_note(options: BeamOptions) -> str:
     if options.tick_s:
-        note = f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
-    if args.check or not is_ansi_terminal():
+        return f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
+    return f"net_ticktime is {OTP_TICK_S} s, so the nodes need about a minute to notice a split."
+
+
+async def _run_check(
+    session: MixSession, args: argparse.Namespace, steps: list[FaultStep]
+) -> ExitStatus:
+    """Run the check. It is always recorded, so that a failure can be replayed."""
+    warn(_tick_note(session.lab.beam))
+    test = FaultTest(session, args.timeout, as_json=args.json)
+    recording = args.record or session.lab.root / "check.rec"
+    with _record_session(session, recording, announce=args.record is not None):
+        result = await test.check(steps)
+    if not result.passed:
+        evidence = collect_evidence(session.lab, args, test.failed_faults, recording)
+        result = replace(result, evidence=evidence)
+    return print_check_result(result, as_json=args.json)
+
+
+async def _run_session(session: MixSession, appearance: AppearanceOptions) -> ExitStatus:
+    options = session.lab.beam
+    note = _tick_note(options)
+    if not is_ansi_terminal():
         warn(note)
-        check = FaultTest(session, args.timeout, as_json=args.json)
-        if not args.check:
-            warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")
-        return await _run_until_signal(check.run(steps) if args.check else check.print_timeline())
+        warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")
+        return await _run_until_signal(FaultTest(session, None, as_json=False).print_timeline())
     from tui.app import run_cluster_dashboard
     from tui.dashboard.options import DashboardOptions
 
@@ -108,7 +136,9 @@ async def _run_until_signal(work: Coroutine[None, None, int | None]) -> ExitStat
 
 
 @contextmanager
-def _record_session(session: MixSession, path: Path | None) -> Generator[None]:
+def _record_session(
+    session: MixSession, path: Path | None, *, announce: bool = True
+) -> Generator[None]:
     """Record the session to a new file. The file is deleted if nothing was recorded."""
     if path is None:
         yield
@@ -127,5 +157,5 @@ def _record_session(session: MixSession, path: Path | None) -> Generator[None]:
     finally:
         if not recorder.fact_count:
             path.unlink(missing_ok=True)
-    if recorder.fact_count:
+    if announce and recorder.fact_count:
         warn(f"To view the recording, run: {PROGRAM} replay {path}")

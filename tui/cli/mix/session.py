@@ -10,7 +10,7 @@ from collections.abc import Callable
 from cluster.facts import Fact
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.options import BeamOptions
-from cluster.lab.lab_facts import LabFactEmitter
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.runtime import clock
 from tui.cli.output import ignore_broken_pipe, warn
 from tui.engines.poll import Poll
@@ -42,10 +42,11 @@ class MixSession:
     async def start(self) -> None:
         """Compile the project and start its nodes, with progress on standard error."""
         self.lab.check_requirements()
-        warn(f"Compiling {self.lab.beam.project} (MIX_ENV={os.getenv('MIX_ENV') or 'dev'})…")
+        mix_env = self.lab.beam.environment.get("MIX_ENV") or os.getenv("MIX_ENV") or "dev"
+        warn(f"Compiling {self.lab.beam.project} (MIX_ENV={mix_env})…")
         await self.lab.compile(print_mix_output)
         warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
-        await self.lab.start()
+        await self.lab.start_nodes()
 
     async def stream_facts(self, on_facts: Callable[[list[Fact]], None]) -> None:
         """Poll the nodes, and record and pass on each batch of facts, until the task is cancelled."""
@@ -58,10 +59,17 @@ class MixSession:
                 if self.recorder is not None:
                     self.recorder.record_facts(batch, clock.now())
                 on_facts(batch)
+                self._check_not_in_hash_ring()
             polling.result()
         finally:
             polling.cancel()
             await asyncio.wait([polling])
+
+    def _check_not_in_hash_ring(self) -> None:
+        """Raise `LabError` if the adapter has disconnected for good, to protect a libring ring."""
+        for finding in self.last_poll.findings:
+            if finding.subcode == "joined-hash-ring":
+                raise LabError(f"{finding.cause}.", kind="joined-hash-ring")
 
     async def run(self, sink: Callable[[Fact], None]) -> None:
         """Serve as the dashboard's source of facts."""

@@ -1,0 +1,148 @@
+"""The evidence for a failed `mix --check`: exceptions, logs, a recording and a command to repeat it."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shlex
+import shutil
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.logs import read_errors
+from cluster.values.members import NodeId
+from tui.cli.output import warn
+from tui.keys import PROGRAM
+from tui.view.format import counted
+
+EXCEPTIONS_MAX: Final = 5
+LEAD_S: Final = 5.0
+"""Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
+_REPEATED_OPTIONS: Final = (
+    "nodes", "names", "no_connect", "default_ticktime", "env",
+    "workload", "rate", "max_outage", "strict", "timeout",
+)  # fmt: skip
+
+
+class InjectedFault(NamedTuple):
+    second: float
+    command: str
+    """The fault as `--inject` accepts it."""
+    log_sizes: dict[NodeId, int]
+    """The size of each node's log before the fault, in bytes."""
+
+
+class LoggedException(Struct):
+    text: str
+    nodes: list[NodeId]
+    count: int = 0
+    """Number of log entries that differ from `text` only in numbers, such as times and PIDs."""
+
+
+class FailureEvidence(Struct, frozen=True):
+    exceptions: list[LoggedException]
+    omitted_exceptions: int
+    logs: str | None
+    """The directory with the nodes' logs, or None if they could not be saved."""
+    recording: str | None
+    repeat: str
+    """The shell command that repeats the failing fault."""
+
+
+def collect_evidence(
+    lab: BeamLab, args: argparse.Namespace, faults: Sequence[InjectedFault], recording: Path | None
+) -> FailureEvidence:
+    """Save the evidence from a lab that hasn't been stopped. `faults` led to the failure."""
+    exceptions = _distinct_exceptions(lab, faults[0].log_sizes if faults else {})
+    logs = None
+    kept_recording = args.record
+    try:
+        logs = _save_logs(lab)
+        if kept_recording is None and recording is not None and recording.exists():
+            kept_recording = Path(shutil.move(recording, logs))
+    except OSError as error:
+        warn(f"Cannot save the evidence: {error}. Set TMPDIR to a directory with free space.")
+    return FailureEvidence(
+        exceptions=exceptions[:EXCEPTIONS_MAX],
+        omitted_exceptions=len(exceptions[EXCEPTIONS_MAX:]),
+        logs=logs,
+        recording=str(kept_recording) if kept_recording and kept_recording.exists() else None,
+        repeat=repeat_command(args, faults),
+    )
+
+
+def _save_logs(lab: BeamLab) -> str:
+    directory = tempfile.mkdtemp(prefix="mix-failure-")
+    for name in lab.log_sizes():
+        shutil.copyfile(lab.log_path(name), Path(directory, f"{name.partition('@')[0]}.log"))
+    return directory
+
+
+def _distinct_exceptions(lab: BeamLab, offsets: dict[NodeId, int]) -> list[LoggedException]:
+    """Return the errors after the offsets. Each node's first error, the likely cause, comes first."""
+    entries: list[tuple[int, NodeId, str]] = []
+    for name in lab.log_sizes():
+        errors = read_errors(lab.log_path(name), offsets.get(name, 0))
+        entries += [(position, name, text) for position, text in enumerate(errors)]
+    distinct: dict[str, LoggedException] = {}
+    for _, name, text in sorted(entries):
+        key = re.sub(r"\d+", "", "\n".join(text.splitlines()[:3]))
+        exception = distinct.setdefault(key, LoggedException(text, []))
+        exception.count += 1
+        if name not in exception.nodes:
+            exception.nodes.append(name)
+    return list(distinct.values())
+
+
+def repeat_command(args: argparse.Namespace, faults: Sequence[InjectedFault]) -> str:
+    """Return the command with the user's own faults, or with the failing part of the series."""
+    words = ["mix", str(args.project), "--check"]
+    for name in _REPEATED_OPTIONS:
+        words += _option_words(f"--{name.replace('_', '-')}", getattr(args, name, None))
+    if args.inject:
+        for arguments in args.inject:
+            words += ["--inject", *arguments]
+    else:
+        for fault in faults:
+            second = round(LEAD_S + fault.second - faults[0].second, 1)
+            words += ["--inject", f"{second:g}", *fault.command.split()]
+    command = f"{PROGRAM} {shlex.join(words)}"
+    if mix_env := os.getenv("MIX_ENV"):
+        return f"MIX_ENV={shlex.quote(mix_env)} {command}"
+    return command
+
+
+def _option_words(option: str, value: object) -> list[str]:
+    if value is None or value is False:
+        return []
+    if value is True:
+        return [option]
+    if isinstance(value, list):
+        return [word for each in value for word in _option_words(option, each)]
+    return [option, f"{value:g}" if isinstance(value, float) else str(value)]
+
+
+def exception_lines(evidence: FailureEvidence) -> list[str]:
+    lines: list[str] = []
+    for exception in evidence.exceptions:
+        times = f" ({exception.count:,} times)" if exception.count > 1 else ""
+        lines += ["", f"Logged on {', '.join(exception.nodes)}{times}:"]
+        lines += [f"  {line}" for line in exception.text.splitlines()]
+    if evidence.omitted_exceptions:
+        lines += ["", f"The logs have {counted(evidence.omitted_exceptions, 'other error')}."]
+    return lines
+
+
+def location_lines(evidence: FailureEvidence) -> list[str]:
+    lines = [""]
+    if evidence.logs:
+        lines.append(f"Logs:      {evidence.logs}")
+    if evidence.recording:
+        lines.append(f"Recording: {PROGRAM} replay {shlex.quote(evidence.recording)}")
+    return [*lines, f"Repeat:    {evidence.repeat}"]
