@@ -46,6 +46,7 @@ from cluster.values.snapshot import (
     FollowedMaster,
     HintCount,
     KnownMember,
+    LostPartitions,
     OperationRates,
     PathProblem,
     ProcessRow,
@@ -160,6 +161,10 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice. Empty for nodes of earlier releases."""
+    lost_partitions: tuple[LostPartitions, ...] | None = None
+    """The cluster's partitions that started empty and still lack their earlier data. None if the
+    node's release or architecture doesn't track them.
+    """
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -235,6 +240,10 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice. Empty for nodes of earlier releases."""
+    lost_partitions: tuple[LostPartitions, ...] | None = None
+    """The cluster's partitions that started empty and still lack their earlier data. None if the
+    node's release or architecture doesn't track them.
+    """
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

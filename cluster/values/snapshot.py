@@ -206,6 +206,26 @@ class TransferRow(Struct, frozen=True, array_like=True):
     """The node or slot that the transfer is waiting for, or an empty string if it is running."""
 
 
+LossState = Literal["unreachable", "returning", "lost"]
+"""The prospects of missing data.
+
+- `unreachable`: the data returns if nodes that are down return with their data directories.
+- `returning`: enough of those nodes are back, and their data is being copied to the owners.
+- `lost`: too many of the data directories were replaced, or their nodes were forgotten.
+"""
+
+
+class LostPartitions(Struct, frozen=True, array_like=True):
+    """Partitions that started empty because none of their replicas was available."""
+
+    partitions: tuple[int, ...]
+    state: LossState
+    holders: tuple[NodeId, ...]
+    """The nodes that had the replicas."""
+    awaited: tuple[NodeId, ...] = ()
+    """The holders that are down, and that can still return with their data directories."""
+
+
 class DrainRow(Struct, frozen=True, array_like=True):
     """The progress of a node that is moving its partitions to other nodes."""
 
@@ -356,6 +376,12 @@ class VotingState(Struct, frozen=True, array_like=True):
     """The founders that must run before a new cluster serves. Empty once the cluster is established."""
     conflicts: tuple[NodeId, ...] = ()
     """Nodes that were recently rejected because their founders differ."""
+    corrupt_records: int = 0
+    """Number of keys whose record this node has lost. The node still votes for all other keys."""
+    blocked_keys: int = 0
+    """On a master, the number of keys that it doesn't serve, because too few voters have an intact
+    record of them.
+    """
 
 
 RoomState = Literal["starting", "serving", "moving", "failed"]

@@ -93,6 +93,7 @@ def _with_reported_state(
         disk_cause=report.disk_cause if report.disk_error else node.disk_cause,
         new_disks=report.new_disks,
         unproven=report.unproven,
+        lost_partitions=report.lost_partitions,
         recent=report.recent,
         path_problems=report.path_problems,
         room_code=report.room_code,
