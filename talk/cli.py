@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import port
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options, appearance_from_args
 from tui.cli.output import print_result, say, warn
 from tui.cli.parser import Commands, run_async
@@ -62,22 +62,24 @@ def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
     from talk.presenter.server import PresenterViewError
     from talk.presenter.terminal.app import PresenterApp
     from talk.presenter.terminal.connection import connection_from_url
+    from tui.fullscreen.runner import run_full_screen
+    from tui.terminal import is_ansi_terminal
 
     try:
         connection = connection_from_url(args.notes)
     except PresenterViewError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
-    if not sys.stdout.isatty():
+    if not is_ansi_terminal():
         raise CommandError(
             "the presenter view requires a terminal. Run this command in a terminal, or open "
             "the URL in a browser.",
             EXIT_USAGE,
         )
     app = PresenterApp(connection, appearance_from_args(args))
-    code = app.run()
+    status = run_async(run_full_screen(app))
     if app.exit_reason:
         raise CommandError(app.exit_reason, EXIT_UNREACHABLE)
-    return code or EXIT_OK
+    return status
 
 
 async def serve_presenter_view(
@@ -116,7 +118,8 @@ async def wait_for_enter() -> None:
     pressed = loop.create_future()
 
     def read_stdin_line() -> None:
-        sys.stdin.readline()
+        with suppress(OSError):  # If the terminal has been closed, the talk exits when it starts.
+            sys.stdin.buffer.readline()
         if not pressed.done():
             pressed.set_result(None)
 
@@ -383,8 +386,8 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.performance import RunningTalk
     from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
-    from tui.app import exit_on_signal, ignore_ctrl_z
     from tui.dashboard.heap import configure_gc
+    from tui.fullscreen.runner import run_full_screen
     from tui.terminal import is_ansi_terminal
 
     start = _first_slide_index(deck, args)
@@ -408,7 +411,6 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     performance = RunningTalk(deck, backend)
     cli_files.attach_fallback_recording(deck, performance)
     app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
-    exit_on_signal(app.shut_down_and_exit)
     notes = await serve_presenter_view(app, args)
     if args.rehearse is None:  # A recording belongs to one version of the deck.
         reloader = cli_files.reload_deck_on_save(app)
@@ -426,19 +428,14 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
                 )
                 rehearsal.complain = performance.show_notice
                 performance.listeners.append(rehearsal)
-            code = await app.run_async(
-                headless=not has_terminal, size=None if has_terminal else SIZE
-            )
+            status = await run_full_screen(app, headless_size=SIZE)
         finally:
-            ignore_ctrl_z()
             for page in (notes, audience_page):
                 if page is not None:
                     await page.stop()
             await app.films.stop()  # Stop the workers even if the app crashed.
             await performance.stop()
-    if app.failure is not None:
-        raise app.failure
-    return code or EXIT_OK
+    return status
 
 
 async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
@@ -557,8 +554,7 @@ async def _play_overlay_animation(args: argparse.Namespace) -> ExitStatus:
     except AnimationError as error:
         raise CommandError(str(error), EXIT_FAILURE) from error
     from talk.stage.app import BroadcastPlayerApp
+    from tui.fullscreen.runner import run_full_screen
 
-    await BroadcastPlayerApp(
-        film, initial_appearance(appearance_from_args(args), os.environ)
-    ).run_async()
-    return EXIT_OK
+    appearance = initial_appearance(appearance_from_args(args), os.environ)
+    return await run_full_screen(BroadcastPlayerApp(film, appearance))

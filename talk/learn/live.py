@@ -1,9 +1,8 @@
-"""The parts of the tutorial that need an operating system: real nodes, and the terminal's signals."""
+"""The parts of the tutorial that need an operating system: real nodes, and a terminal."""
 
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Sequence
 
 from msgspec.structs import replace
@@ -27,10 +26,10 @@ from talk.learn.lesson import KEY_VERBS, Lesson
 from talk.learn.progress import CompletedLessons
 from talk.stage.backend import ActionResult, ProgressSink
 from talk.stage.live import LiveBackend
-from tui.app import exit_on_signal, ignore_ctrl_z
 from tui.dashboard.app import SWITCH
 from tui.dashboard.key_inspector import read_replica
 from tui.draw.themes import AppearanceOptions
+from tui.fullscreen.runner import run_full_screen
 from tui.keys import PROGRAM
 from tui.sources.http_keys import HttpKeyStore
 from tui.view.key_inspection import KeyCopy
@@ -108,18 +107,10 @@ async def run_lessons(
 
     Return `SWITCH` if the user switched to the demo.
     """
-    for name in ("COLUMNS", "LINES"):  # These variables would override the terminal's size.
-        os.environ.pop(name, None)
 
     def new_backend() -> LessonBackend:
         return RealTimeSimLessonBackend(seed) if simulated else LiveLessonBackend(seed)
 
     app = TutorialApp(lessons, first_lesson, new_backend, CompletedLessons(), appearance)
-    exit_on_signal(app.leave)
-    try:
-        status = await app.run_async()
-    finally:
-        ignore_ctrl_z()
-    if app.failure is not None:
-        raise app.failure
-    return SWITCH if app.switching else status or app.return_code or 0
+    status = await run_full_screen(app)
+    return SWITCH if app.switching else status

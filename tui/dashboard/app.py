@@ -16,7 +16,7 @@ from textwrap import wrap
 from typing import ClassVar, Final
 
 from msgspec.structs import replace
-from textual.app import App, ComposeResult
+from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.events import Key, Paste
 from textual.screen import Screen
@@ -51,6 +51,7 @@ from tui.dashboard.state import DashboardState
 from tui.dashboard.stepping.controls import StepModeControls
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, apply_appearance_options, initial_appearance
+from tui.fullscreen.app import FullScreenApp
 from tui.keys import BOUND, KEYS, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action
@@ -73,9 +74,8 @@ SourceFactory = Callable[[FactSink], Awaitable[tuple[FactSource, FaultInjector |
 """Called once after the first frame. It imports and creates the source, but doesn't start it."""
 
 
-class MasterlessApp(App[int]):
+class MasterlessApp(FullScreenApp):
     CSS = "Screen { background: ansi_default; overflow: hidden; }"  # verbatim
-    ENABLE_COMMAND_PALETTE = False
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding(",".join(key.keys), f"do('{key.action}')", show=False, priority=True)
         for key in KEYS
@@ -94,8 +94,6 @@ class MasterlessApp(App[int]):
     ) -> None:
         super().__init__(ansi_color=True)
         self.options = options
-        self.failure: BaseException | None = None
-        """The error that ended the app. The caller raises it after the terminal is restored."""
         self.switching = False
         self.frames = 0
         appearance = initial_appearance(options.appearance, environ)
@@ -135,7 +133,8 @@ class MasterlessApp(App[int]):
         """Start the refresh timer. The event source starts after the first frame has been drawn."""
 
         def start_source() -> None:
-            self._source = asyncio.create_task(self._run_fact_source(), name="facts")
+            if not self.state.closing:
+                self._source = self.start_task(self._run_fact_source(), name="facts")
 
         schedule_tick(self._run_tick, asyncio.get_running_loop().time())
         self.call_after_refresh(start_source)
@@ -151,16 +150,11 @@ class MasterlessApp(App[int]):
             schedule_tick(self._run_tick, due_s)
 
     async def _run_fact_source(self) -> None:
-        try:
-            source, self.faults.injector = await self._begin(self.feed.facts.append)
-            if self.options.greeting:
-                self.state.queue_notice(self.options.greeting)
-            await source.run(self.feed.facts.append)
-        except Exception as error:
-            self.failure = error
-            self.exit(1)
-        else:
-            self.feed.ended = self.state.dirty = True
+        source, self.faults.injector = await self._begin(self.feed.facts.append)
+        if self.options.greeting:
+            self.state.queue_notice(self.options.greeting)
+        await source.run(self.feed.facts.append)
+        self.feed.ended = self.state.dirty = True
 
     def tick(self) -> None:
         """Apply newly arrived facts to the view, and repaint if the frame might have changed."""
@@ -385,7 +379,7 @@ class MasterlessApp(App[int]):
         self.state.show_notice(self.faults.exit_notice if owns_faults else DISCONNECTING)
         self.state.closing = True
         self._final_state = ShutdownSnapshot(*self.feed.shown_view_and_time())
-        self._leaving = asyncio.create_task(self._stop_and_exit(), name="leave")
+        self._leaving = self.start_task(self._stop_and_exit(), name="leave")
 
     async def _stop_and_exit(self) -> None:
         if self._source is not None:

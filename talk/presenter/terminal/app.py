@@ -9,7 +9,7 @@ from time import localtime, strftime
 from typing import ClassVar, Final
 
 from textual import events
-from textual.app import App, ComposeResult
+from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 
 from talk.presenter.model import DeckOutline, PresenterCommand, PresenterSnapshot, StageMessage
@@ -19,6 +19,7 @@ from talk.presenter.terminal.panels import TerminalState
 from tui.dashboard.frame_widget import FrameView
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, initial_appearance
+from tui.fullscreen.app import FullScreenApp
 
 CLOCK_S: Final = 0.5
 TYPED_MAX: Final = 4
@@ -32,9 +33,8 @@ KEY_COMMANDS: Final[dict[str, PresenterCommand]] = {
 }
 
 
-class PresenterApp(App[int]):
+class PresenterApp(FullScreenApp):
     CSS = "Screen { background: #121212; overflow: hidden; }"  # verbatim
-    ENABLE_COMMAND_PALETTE = False
     BINDINGS: ClassVar[list[BindingType]] = [
         *(
             Binding(keys, f"ask('{do}')", show=False, priority=True)
@@ -70,7 +70,7 @@ class PresenterApp(App[int]):
         yield self._canvas
 
     def on_mount(self) -> None:
-        self._listener_task = asyncio.create_task(self._listen())
+        self._listener_task = self.start_task(self._listen(), name="listen")
         self.set_interval(CLOCK_S, self.repaint)
 
     async def _listen(self) -> None:
@@ -108,6 +108,9 @@ class PresenterApp(App[int]):
         self.repaint()
 
     def action_leave(self) -> None:
+        self.leave()
+
+    def leave(self) -> None:
         if self._listener_task is not None:
             self._listener_task.cancel()
         self.exit(0)

@@ -219,33 +219,3 @@ def test_terminal_is_restored_after_a_signal(
         assert time.monotonic() < deadline
         time.sleep(0.02)
     assert not terminal.taken()
-
-
-WAIT_FOR_SIGTERM = """
-import asyncio, signal
-from tui.app import exit_on_signal
-
-async def main():
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    # The callback doesn't exit, like an app whose writer thread has died.
-    exit_on_signal(lambda: None)
-    print("ready", end="", flush=True)
-    await asyncio.Event().wait()
-
-asyncio.run(main())
-"""
-
-
-@pytest.mark.slow
-def test_sigterm_stops_the_process_after_its_terminal_has_closed() -> None:
-    controller, terminal = os.openpty()
-    command = [sys.executable, "-c", WAIT_FOR_SIGTERM]
-    with subprocess.Popen(command, stdout=terminal, cwd=ROOT) as process:
-        try:
-            os.close(terminal)
-            assert os.read(controller, 100).startswith(b"ready")
-            os.close(controller)
-            process.terminate()
-            assert process.wait(20) == -signal.SIGTERM
-        finally:
-            process.kill()

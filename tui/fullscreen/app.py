@@ -1,0 +1,54 @@
+"""The base class of every Textual app. It also runs in a browser, so it doesn't use the terminal."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+
+from textual.app import App
+
+from cluster.errors import ExitStatus
+
+
+class FullScreenApp(App[int]):
+    ENABLE_COMMAND_PALETTE = False
+
+    failure: BaseException | None = None
+    """The error that ended the app. `exit_status` raises it after the terminal is restored."""
+
+    def leave(self) -> None:
+        """Stop everything that the app has started, and exit."""
+        self.exit(0)
+
+    async def action_quit(self) -> None:
+        """Clean up on Textual's own shortcut, Ctrl-Q, too."""
+        self.leave()
+
+    def fail(self, error: BaseException) -> None:
+        """Exit because of an error. Only the first error is kept."""
+        self.failure = self.failure or error
+        self.exit(1, return_code=1)
+
+    def start_task(self, work: Coroutine[object, None, None], name: str) -> asyncio.Task[None]:
+        """Start a task that the app depends on. If the task fails, the app fails."""
+
+        def check_result(task: asyncio.Task[None]) -> None:
+            if not task.cancelled() and (error := task.exception()) is not None:
+                self.fail(error)
+
+        task = asyncio.create_task(work, name=name)
+        task.add_done_callback(check_result)
+        return task
+
+    def exit_status(self) -> ExitStatus:
+        """Return the status of an app that has finished, or raise the error that ended it."""
+        if (error := self.failure or self._exception) is not None:
+            raise error
+        if self.return_code is None:  # Textual stopped the app without a call to `exit`.
+            return 1
+        return self.return_value or self.return_code
+
+    def _fatal_error(self) -> None:
+        """Keep the exception. Textual would print it with all local variables, even passwords."""
+        self.failure = self.failure or self._exception
+        self._close_messages_no_wait()
