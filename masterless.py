@@ -160,7 +160,10 @@ def _import_public_name(name: str) -> object:
 
 
 def _import_own_package(name: str) -> None:
-    """Import a package from `ROOT`, even if the program's folder has a module of the same name."""
+    """Import a package from `ROOT`, even if the program's folder has a module of the same name.
+
+    In that case, the package issues a warning. A module that is already imported is never replaced.
+    """
     from importlib.machinery import PathFinder
     from importlib.util import find_spec, module_from_spec
 
@@ -176,7 +179,11 @@ def _import_own_package(name: str) -> None:
             f"{loaded!r} shadows the {name} package of masterless. Rename that module."
         )
     sys.modules[name] = module_from_spec(own)
-    own.loader.exec_module(sys.modules[name])
+    try:
+        own.loader.exec_module(sys.modules[name])
+    except BaseException:  # For example, the program treats warnings as errors.
+        del sys.modules[name]
+        raise
 
 
 if not TYPE_CHECKING:  # A type checker would accept every misspelled name.
@@ -286,7 +293,13 @@ def main(argv: list[str] | None = None) -> int:
     if program.endswith("/masterless"):  # The script that an installer generates.
         _exit_silently_on_interrupt()
     import gc
+    import warnings
 
+    if argv is None:  # The command has the process to itself, so no other module is affected.
+        warnings.filterwarnings("ignore", module="cluster.compat.name_clash")
+    for name in PACKAGES:
+        if name in sys.modules:
+            _import_own_package(name)
     _put_own_packages_on_path()
     # Imports create little garbage, and collecting it takes 10% of the time. The dashboard and the
     # nodes set their own thresholds later.
@@ -302,9 +315,10 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _run_command(argv: list[str] | None) -> int:
-    from tui.cli.errors import EXIT_FAILURE, EXIT_OK, INTERRUPTED, CommandError
+    from cluster.runtime.system import raise_open_file_limit
+    from tui.cli.errors import INTERRUPTED
+    from tui.cli.failures import report_failure
     from tui.cli.interrupts import exit_on_interrupt, raise_on_interrupt
-    from tui.cli.output import redirect_to_devnull, warn
     from tui.cli.routes import run_with_tunnel
     from tui.terminal import enable_ascii_fallback
 
@@ -314,6 +328,7 @@ def _run_command(argv: list[str] | None) -> int:
     sys.stdout = sys.stdout or open(os.devnull, "w")  # noqa: SIM115
     sys.stderr = sys.stderr or open(os.devnull, "w")  # noqa: SIM115
     enable_ascii_fallback()
+    raise_open_file_limit()
     arguments = sys.argv[1:] if argv is None else argv
     if not arguments or (arguments[0][:1] == "-" and not arguments[0].startswith(OWN_OPTIONS)):
         arguments = ["demo", *arguments]
@@ -322,22 +337,11 @@ def _run_command(argv: list[str] | None) -> int:
         args = parser(arguments, prog).parse_args(arguments)
         raise_on_interrupt()
         return run_with_tunnel(args.run, args)
-    except CommandError as error:
-        exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
-        warn(f"{prog}: {error}")
-        return error.code
     except KeyboardInterrupt:
         return INTERRUPTED
-    except BrokenPipeError:
-        # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
-        # handle this case themselves, with `ignore_broken_pipe`.
-        redirect_to_devnull(sys.stdout)
-        return EXIT_OK
-    except OSError as error:
-        exit_on_interrupt()
-        warn(f"{prog}: I/O error: {error.strerror or error}. Check that the output can be written.")
-        redirect_to_devnull(sys.stdout)
-        return EXIT_FAILURE
+    except Exception as error:
+        exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
+        return report_failure(error, prog)
     finally:
         exit_on_interrupt()
 

@@ -66,6 +66,7 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> ExitStatus:
     disable_gc_and_ca_loading()
     from msgspec.structs import replace
 
+    from cluster.runtime.exhaustion import ExhaustedError, find_exhaustion
     from cluster.runtime.network.addresses import BindError
     from cluster.runtime.node_log import LOG, configure_logging
     from cluster.runtime.storage.datadir import StoreError
@@ -86,11 +87,14 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> ExitStatus:
             except (InvalidOptionsError, BindError, StoreError) as error:
                 LOG.info("failed to start: %s", error)
                 raise
-    except (InvalidOptionsError, BindError, StoreError) as error:
+    except Exception as cause:
+        error = find_exhaustion(cause) or cause
+        if not isinstance(error, InvalidOptionsError | BindError | StoreError | ExhaustedError):
+            raise
         print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
         if json_errors:
             _print_failure(error.kind, str(error))
-        return 2 if isinstance(error, InvalidOptionsError) else 1
+        return 2 if isinstance(cause, InvalidOptionsError) else 1
 
 
 def _open_log_file(path: str) -> BoundedLogFile | None:

@@ -12,6 +12,8 @@ from time import monotonic_ns
 from typing import Final
 
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, parse_json, read_file
+from cluster.lab.lab_facts import LabError
+from cluster.runtime.exhaustion import TEMPORARY_SPACE_ADVICE
 
 PREFIX: Final = "masterless-"
 ADDRESSES_FILE: Final = "windows"
@@ -24,7 +26,12 @@ _IDENTITY_FILES: Final = f"n*/{_IDENTITY_FILE}"
 
 def unique_temp_path() -> Path:
     """Return a unique temporary path. The caller creates it after registering it for cleanup."""
-    return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
+    try:
+        parent = Path(tempfile.gettempdir())
+    except FileNotFoundError:
+        message = f"Every temporary directory is full or read-only. {TEMPORARY_SPACE_ADVICE}"
+        raise LabError(message, kind="disk-full") from None
+    return parent / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
 
 
 def write_http_addresses(root: Path, addresses: Iterable[str]) -> None:

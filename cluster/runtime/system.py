@@ -5,12 +5,13 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import sys
 from contextlib import suppress
 from typing import Final
 
 OPEN_FILES_WANTED: Final = 4_096
-"""Desired limit on open files, which covers all connections that a node or the web dashboard
-accepts. The default on macOS is 256.
+"""Desired limit on open files, which covers all connections of a node, of the web dashboard, or
+of a Mix project with 30 nodes. The default on macOS is 256.
 """
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 
@@ -23,6 +24,13 @@ def lower_soft_limit(resource_id: int, value: int) -> None:
         soft, hard = resource.getrlimit(resource_id)
         if soft == resource.RLIM_INFINITY or soft > value:
             resource.setrlimit(resource_id, (value, hard))
+
+
+def open_file_limit() -> int:
+    import resource
+
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return sys.maxsize if soft == resource.RLIM_INFINITY else soft
 
 
 def raise_open_file_limit() -> None:

@@ -34,6 +34,7 @@ from aiohttp import WSCloseCode, web
 from aiohttp.typedefs import Middleware
 
 from cluster.errors import ExitStatus
+from cluster.runtime.exhaustion import find_exhaustion
 from cluster.runtime.system import raise_open_file_limit
 from tui.web.options import LOOPBACK, SiteOptions
 
@@ -307,7 +308,7 @@ async def run_site(site_factory: Callable[[SiteOptions, socket.socket], Site]) -
         listener = web.TCPSite(runner, options.host.strip("[]"), options.port)
         await listener.start()
     except OSError as error:
-        print(f"error {error.strerror or error}", flush=True)  # noqa: T201  # verbatim
+        print(f"error {find_exhaustion(error) or error.strerror or error}", flush=True)  # noqa: T201  # verbatim
         return 1
     # These errors occur when the host name cannot be encoded for the resolver.
     except (UnicodeError, ValueError):

@@ -29,6 +29,7 @@ from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
+from cluster.lab.shortages import explain_shortages, require_open_files
 from cluster.runtime.process import StartedNode, kill_child
 from cluster.values.faults import FaultCommand
 from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
@@ -111,6 +112,7 @@ class BeamLab(Lab):
                 "https://elixir-lang.org/install.html.",
                 kind="no-elixir",
             )
+        require_open_files(self.beam.nodes, relays_links=True)
 
     async def compile(self, on_output: Callable[[bytes], object] = len) -> None:
         """Compile the project, and pass Mix's output to `on_output`. Raise `LabError` on failure."""
@@ -119,12 +121,13 @@ class BeamLab(Lab):
         self._cleanup.register_directory(self.root)
         self._cleanup.register_processes_by_env(f"{RUN_VARIABLE}={self.root}")
         self._cleanup.register_processes_by_marker(self._mark)
-        self.root.mkdir(mode=0o700)
-        self.cookie_file.touch(0o600)
-        self.cookie_file.write_text(secrets.token_hex(16))
-        hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
-        (self.root / "inetrc").write_text(hosts)
-        self.observer_port = await self.network.epmd_port(None)
+        with explain_shortages(self.root, is_temporary=True):
+            self.root.mkdir(mode=0o700)
+            self.cookie_file.touch(0o600)
+            self.cookie_file.write_text(secrets.token_hex(16))
+            hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
+            (self.root / "inetrc").write_text(hosts)
+            self.observer_port = await self.network.epmd_port(None)
         # Waiting for Mix on a pipe would also wait for every program that inherits the pipe.
         log = self.root / "compile.log"
         with log.open("ab") as output, log.open("rb") as printed:

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Final, Literal
 
 from cluster.errors import ClassifiedError
+from cluster.runtime.exhaustion import ADVICE
 from cluster.values.members import Address
 
 PORT_MAX: Final = 65_535
@@ -181,6 +182,9 @@ def _bind_socket(host: str, port: int, kind: socket.SocketKind) -> socket.socket
             sock.listen(BACKLOG)
     except OSError as error:
         sock.close()
+        if port == 0 and error.errno == errno.EADDRINUSE:
+            message = f"No port is free on {host}. {ADVICE['no-free-port']}"
+            raise BindError(message, kind="no-free-port") from None
         raise _bind_error(format_address(host, port), error) from None
     return sock
 

@@ -10,6 +10,7 @@ from typing import Final
 import lmdb
 from lmdb.verify import VerifyError, verify
 
+from cluster.runtime.exhaustion import errno_in_text
 from cluster.runtime.storage.datadir import (
     StoreError,
     classify_os_error,
@@ -76,7 +77,9 @@ def open_lmdb_and_tables(
     except OSError as error:
         raise classify_os_error(path, error) from None
     except lmdb.Error as error:
-        raise classify_lmdb_error(path, error) from None
+        number = errno_in_text(str(error))
+        cause = OSError(number, str(error)) if number else None
+        raise classify_lmdb_error(path, error) from cause
 
 
 MAP_BYTES: Final = 1 << 30

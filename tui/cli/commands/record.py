@@ -64,9 +64,8 @@ def file_write_error(path: Path, recorder: Recorder, error: OSError, prog: str) 
     reason = error.strerror or error
     if not recorder.facts_written:
         _remove_empty_recording(path, recorder)
-        advice = "Free some disk space, or record to another disk."
         return CommandError(
-            f"cannot write to {path}: {reason}. Nothing was recorded. {advice}", EXIT_FAILURE
+            f"cannot write to {path}: {reason}. Nothing was recorded.", EXIT_FAILURE
         )
     advice = (
         f"The {recorder.facts_written:,} events written so far are intact. To view them, run: {prog} "

@@ -1,0 +1,63 @@
+"""Explains why the machine can't run a local cluster.
+
+A node's own advice is about the options of `masterless node`. A lab chooses those options for its
+user, so it replaces that advice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from math import comb
+from pathlib import Path
+from typing import Final
+
+from cluster.lab.lab_facts import LabError
+from cluster.runtime.exhaustion import (
+    ADVICE,
+    TEMPORARY_SPACE_ADVICE,
+    ExhaustedError,
+    find_exhaustion,
+)
+from cluster.runtime.system import open_file_limit, raise_open_file_limit
+
+BASE_FILES: Final = 20
+FILES_PER_NODE: Final = 8
+"""Open files for a node's pipes and for the connections of the dashboard and the workload."""
+FILES_PER_RELAY: Final = 4
+"""Open files for a relayed link: a listening socket and a connection for each of its two nodes."""
+
+
+def require_open_files(node_count: int, *, relays_links: bool = False) -> None:
+    """Raise the limit on open files if a cluster needs that, or raise `LabError`.
+
+    A shortage that appeared later would look like a failure of the nodes.
+    """
+    count = BASE_FILES + node_count * FILES_PER_NODE
+    if relays_links:
+        count += comb(node_count, 2) * FILES_PER_RELAY
+    if open_file_limit() < count:
+        raise_open_file_limit()
+    if (limit := open_file_limit()) < count:
+        reason = f"This cluster needs about {count} open files, but the limit is {limit}."
+        raise LabError(f"{reason} {ADVICE['too-many-files']}", kind="too-many-files")
+
+
+@contextmanager
+def explain_shortages(root: Path, *, is_temporary: bool) -> Generator[None]:
+    """Convert a shortage into a `LabError` with advice. `root` is the lab's directory."""
+    try:
+        yield
+    except Exception as error:
+        cause = find_exhaustion(error) or error
+        if not isinstance(cause, LabError | ExhaustedError):
+            raise
+        if cause.kind == "disk-full" and is_temporary:
+            message = f"The temporary directory {root.parent} is full. {TEMPORARY_SPACE_ADVICE}"
+        elif cause.kind == "disk-full":
+            message = f"The disk that contains {root} is full. {ADVICE['disk-full']}"
+        elif isinstance(cause, ExhaustedError):
+            message = f"Cannot start a node: {cause}"
+        else:
+            raise
+        raise LabError(message, kind=cause.kind) from None
