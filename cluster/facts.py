@@ -61,7 +61,7 @@ from cluster.values.snapshot import (
     TreeComparison,
     VotingState,
 )
-from cluster.values.writes import NodeWrites, WriteSpan
+from cluster.values.writes import FaultAudit, NodeWrites, WriteSpan
 
 Basis = Literal["reported", "inferred", "polled"]
 
@@ -1113,6 +1113,8 @@ class WritesAudited(Struct, frozen=True, array_like=True, tag="writes.audit"):
     """The faults that preceded the audit, such as "partition n1, heal"."""
     sampled: bool = False
     """Whether this is an audit of the quiz workload, which may read only a sample."""
+    latest: FaultAudit | None = None
+    """What this audit found that the earlier audits didn't."""
 
 
 class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):

@@ -5,103 +5,107 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from itertools import zip_longest
 from typing import Final
 
-from msgspec import Struct
-
 from cluster.errors import ErrorText, ExitStatus
+from cluster.facts import Fact, WritesAudited
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.options import OTP_TICK_S
+from cluster.lab.beam.workload.monitor import faults_in_effect
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.evidence import FailureEvidence, InjectedFault, exception_lines, location_lines
+from tui.cli.mix.data import DataCheck, FaultResult, fault_result
+from tui.cli.mix.evidence import InjectedFault
 from tui.cli.mix.plan import START_ALONE, FaultStep
-from tui.cli.mix.session import MixSession, print_mix_output
+from tui.cli.mix.report import (
+    Alarm,
+    CheckResult,
+    data_gaps,
+    describe_audit,
+    describe_multiplied,
+    result_lines,
+)
+from tui.cli.mix.session import MixSession, print_mix_output, run_alongside
 from tui.cli.mix.timeline import (
-    NAMES_SHOWN,
-    MissingProcess,
-    ProcessOutage,
+    QUIET_US,
     Timeline,
     TimelineEvent,
     describe_alarm,
 )
+from tui.cli.mix.watcher import ProcessWatcher
 from tui.cli.output import print_result, say, warn
 from tui.cli.text.json_text import to_json
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import skipped_text
-from tui.view.format import counted
+from tui.view.format import counted, joined
 
 SETTLE_TIMEOUT_S: Final = 30.0
 POLL_S: Final = 0.1
-
-
-class Alarm(Struct, frozen=True):
-    code: str
-    subcode: str
-    text: str
-    next_step: str = ""
-
-
-class CheckResult(Struct, frozen=True):
-    """The document that `--json` prints."""
-
-    passed: bool
-    error: str
-    """The reason why the check stopped, or an empty string if it passed."""
-    alarms: list[Alarm]
-    missing_processes: list[MissingProcess]
-    unverified: list[str]
-    net_ticktime: int
-    timeline: list[TimelineEvent]
-    checked_names: int = 0
-    """The number of `:global` and Horde names that had to survive the faults."""
-    not_taken_over: list[ProcessOutage] = []
-    evidence: FailureEvidence | None = None
+SEPARATE_FAULTS_S: Final = 10.0
+"""The time without a fault that makes two steps of `--inject` separate faults, each with an audit."""
 
 
 class FaultTest:
-    """One run of a series of faults."""
+    """One run of a series of faults. It continues after lost writes, as long as the cluster settles."""
 
-    def __init__(self, session: MixSession, timeout_s: float | None, *, as_json: bool) -> None:
+    def __init__(
+        self,
+        session: MixSession,
+        timeout_s: float | None,
+        *,
+        as_json: bool,
+        max_outage_s: float | None = None,
+        strict: bool = False,
+    ) -> None:
         self._session = session
         self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
         self._as_json = as_json
+        self._max_outage_s = max_outage_s
+        self._strict = strict
         self._events: list[TimelineEvent] = []
         self.failed_faults: list[InjectedFault] = []
-        """The faults since the cluster last recovered."""
+        """The steps of the first fault that failed the check."""
+        self._current_fault: list[InjectedFault] = []
+        self._has_paused = False
+        """Whether a node was paused since the cluster last settled."""
+        self._delay_s = 0.0
+        """The time by which audits have postponed the steps."""
         self._busiest_first: list[NodeId] = []
         self._timeline = Timeline(self._on_event, clock.now())
+        self._watcher = ProcessWatcher(session.driver, self._timeline)
+        self._data: DataCheck | None = None
+        if session.workload is not None:
+            self._data = DataCheck(session.workload, self._timeout_s, max_outage_s)
 
     async def print_timeline(self) -> ExitStatus:
         """Print the timeline without injecting faults, until the task is cancelled."""
+
+        def observe_with_audits(facts: list[Fact]) -> None:
+            self._observe(facts)
+            for fact in facts:
+                audit = fact.payload.latest if isinstance(fact.payload, WritesAudited) else None
+                if audit is not None and (audit.fault or audit.spans):
+                    self._report_audit(fault_result(audit, self._timeline.began, []))
+
         self._timeline.is_reporting = True
-        await self._stream_facts_to_timeline()
+        await self._session.stream_and_audit(observe_with_audits)
         return EXIT_OK
 
-    async def run(self, steps: Sequence[FaultStep]) -> ExitStatus:
-        """Run the steps, print the result and return the exit status."""
-        return print_check_result(await self.check(steps), as_json=self._as_json)
-
     async def check(self, steps: Sequence[FaultStep]) -> CheckResult:
-        following = asyncio.create_task(self._stream_facts_to_timeline())
-        injecting = asyncio.create_task(self._run_steps(steps))
-        try:
-            await asyncio.wait([following, injecting], return_when=asyncio.FIRST_COMPLETED)
-            if following.done():
-                following.result()
-            return self._build_result(injecting.result())
-        finally:
-            following.cancel()
-            injecting.cancel()
-            await asyncio.wait([following, injecting])
-
-    async def _stream_facts_to_timeline(self) -> None:
-        session, timeline = self._session, self._timeline
-        await session.stream_facts(
-            lambda facts: timeline.observe(facts, session.last_poll, clock.now())
+        """Run the steps. Raise `WorkloadError` if the workload is wrong."""
+        error = await run_alongside(
+            self._run_steps(steps),
+            self._session.stream_facts(self._observe),
+            self._watcher.keep_collecting(),
         )
+        self.failed_faults = self.failed_faults or self._current_fault
+        return self._build_result(error)
+
+    def _observe(self, facts: list[Fact]) -> None:
+        self._timeline.observe(facts, self._session.last_poll, clock.now())
 
     def _on_event(self, event: TimelineEvent) -> None:
         if self._as_json:
@@ -110,44 +114,110 @@ class FaultTest:
             say(f"{event.second:6.1f} s  {event.text}")
 
     async def _run_steps(self, steps: Sequence[FaultStep]) -> ErrorText:
-        """Return the reason for a failure, or an empty string."""
+        """Return the reason why the series stopped, or an empty string if it was completed."""
+        if error := await self._prepare():
+            return error
+        for step, following in zip_longest(steps, steps[1:]):
+            await self._wait_for_turn(step)
+            if error := await self._inject(step):
+                return error
+            await asyncio.sleep(step.hold_s)
+            if not (step.settles or self._is_gap_between_faults(step, following)):
+                continue
+            await self._wait_for_fault_detection()
+            error = await self._settle(self._timeout_s)
+            if step.continues and not error:
+                continue
+            await self._audit(step.title)
+            # The audit's reads start the processes that an application starts on demand.
+            if error and self._data is not None and not await self._settle(QUIET_US / 1e6):
+                error = ""
+            if error:
+                return error
+            if self._audit_failure() and not self.failed_faults:
+                self.failed_faults = self._current_fault
+            self._current_fault = []
+        return ""
+
+    async def _prepare(self) -> ErrorText:
+        """Wait for the cluster to form, and start the watcher and the workload."""
         timeline = self._timeline
+        await self._session.driver.start()
         if not await self._cluster_settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
             reason = timeline.unsettled_reason()
             return (
                 f"The cluster did not settle after its start, so no fault was injected: {reason}."
             )
+        await self._watcher.start()
         timeline.began, timeline.is_reporting = clock.now(), True
         self._on_settled(timeline.began)
-        for step in steps:
-            await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
-            arguments = step.target_nodes(self._busiest_first)
-            command = " ".join((START_ALONE if step.alone else step.order, *arguments))
-            second = (clock.now() - timeline.began) / 1e6
-            self.failed_faults.append(InjectedFault(second, command, self._session.lab.log_sizes()))
-            timeline.record_expected_processes(clock.now())
-            timeline.emit_event("fault", f"Fault: {command}", clock.now())
-            try:
-                if step.alone:
-                    await self._session.lab.restart_alone(arguments[0])
-                else:
-                    await self._session.lab.inject(step.order, *arguments)
-            except LabError as error:
-                if isinstance(error, StartError):
-                    print_mix_output(f"{error.output}\n".encode())
-                return f"`{command}` failed: {error}"
-            await asyncio.sleep(step.hold_s)
-            if step.settles:
-                await self._wait_for_fault_detection()
-                if not await self._cluster_settles_within(self._timeout_s):
-                    limit = f"{self._timeout_s:g} s of `{command}`"
-                    reason = timeline.unsettled_reason()
-                    if self._has_undetected_link_cut():
-                        reason = "a link is still cut"
-                    return f"The cluster did not settle within {limit}: {reason}."
-                self._on_settled(clock.now())
-                self.failed_faults.clear()
+        if self._data is not None:
+            warn(f"Trying {self._data.workload.file.path}…")
+            self._report_audit(await self._data.start(timeline.began))
         return ""
+
+    def _second(self) -> float:
+        return (clock.now() - self._timeline.began) / 1e6
+
+    async def _wait_for_turn(self, step: FaultStep) -> None:
+        if self._data is not None and not self._current_fault:
+            await self._data.resume()
+            self._delay_s = max(self._delay_s, self._second() - step.at_s)
+            self._rank_nodes()
+        await asyncio.sleep(step.at_s + self._delay_s - self._second())
+
+    async def _inject(self, step: FaultStep) -> ErrorText:
+        lab = self._session.lab
+        arguments = step.target_nodes(self._busiest_first)
+        command = " ".join((START_ALONE if step.alone else step.order, *arguments))
+        self._current_fault.append(InjectedFault(self._second(), command, lab.log_sizes()))
+        self._timeline.record_expected_processes(clock.now())
+        self._timeline.emit_event("fault", f"Fault: {command}", clock.now())
+        try:
+            if step.alone:
+                await lab.restart_alone(arguments[0])
+            else:
+                await lab.inject(step.order, *arguments)
+        except LabError as error:
+            if isinstance(error, StartError):
+                print_mix_output(f"{error.output}\n".encode())
+            return f"`{command}` failed: {error}"
+        self._has_paused |= any(map(lab.is_paused, lab.nodes.names()))
+        return ""
+
+    def _is_gap_between_faults(self, step: FaultStep, following: FaultStep | None) -> bool:
+        """Return whether to audit between two steps of `--inject`. A rolling restart is one fault."""
+        if self._data is None or following is None:
+            return False
+        lab = self._session.lab
+        if faults_in_effect(lab) or lab.network.max_injected_delay_s:
+            return False
+        if "leave" in (step.order, following.order):
+            return False
+        return following.at_s - step.at_s >= SEPARATE_FAULTS_S
+
+    async def _settle(self, timeout_s: float) -> ErrorText:
+        if await self._cluster_settles_within(timeout_s):
+            self._on_settled(clock.now())
+            return ""
+        limit = f"{timeout_s:g} s of `{self._current_fault[-1].command}`"
+        reason = self._timeline.unsettled_reason()
+        if self._has_undetected_link_cut():
+            reason = "a link is still cut"
+        return f"The cluster did not settle within {limit}: {reason}."
+
+    async def _audit(self, title: str) -> None:
+        """Check the data and Horde's children after the current fault."""
+        fault = title or ", ".join(step.command for step in self._current_fault)
+        if self._data is not None:
+            if self._data.workload.reads_back:
+                warn(f"Reading the writes back, with {self._timeout_s:g} s to converge…")
+            self._report_audit(await self._data.audit(fault))
+        for children in await self._watcher.count_children(fault, self._timeout_s):
+            self._timeline.emit_event("multiplied", describe_multiplied(children), clock.now())
+
+    def _report_audit(self, result: FaultResult) -> None:
+        self._timeline.emit_event("audit", describe_audit(result), clock.now())
 
     async def _wait_for_fault_detection(self) -> None:
         """Wait until the nodes can have detected the network faults that are still in effect."""
@@ -177,59 +247,62 @@ class FaultTest:
             await asyncio.sleep(POLL_S)
         return True
 
-    def _on_settled(self, now: int) -> None:
+    def _rank_nodes(self) -> None:
         load = Counter(process.node for process in self._timeline.view.observed.processes)
         self._busiest_first = sorted(self._session.lab.nodes.names(), key=load.__getitem__)[::-1]
+
+    def _on_settled(self, now: int) -> None:
+        self._has_paused = False
+        self._rank_nodes()
         processes = self._timeline.view.observed.process_total
         nodes = counted(len(self._session.lab.nodes.names()), "node")
         text = f"Settled: {nodes}, {counted(processes, ':global or Horde name')}."
         self._timeline.emit_event("settled", text, now)
 
-    def _build_result(self, error: str) -> CheckResult:
+    def _audit_failure(self) -> ErrorText:
+        """Return the first reason why the audits so far fail the check, or an empty string."""
+        if self._data is not None and (error := self._data.result().failure(self._max_outage_s)):
+            return error
+        if self._watcher.multiplied and (self._data is not None or self._strict):
+            first = self._watcher.multiplied[0]
+            return f"The children of {first.supervisor} multiplied after `{first.fault}`."
+        return ""
+
+    def _otp_cause(self) -> str:
+        is_resumed = self._has_paused and not faults_in_effect(self._session.lab)
+        if is_resumed and self._timeline.has_only_global_duplicates:
+            return "global-after-pause"
+        return ""
+
+    def _build_result(self, stop_reason: ErrorText) -> CheckResult:
         timeline = self._timeline
+        workload = self._data.result() if self._data is not None else None
+        error = f"{self._audit_failure()} {stop_reason}".strip()
+        gaps = data_gaps(workload)
+        if self._strict and gaps and not error:
+            error = (
+                "The cluster recovered, but --strict also requires a complete check of its data."
+            )
+        unverified = list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified))
+        if nodes := sorted(self._watcher.uncounted_nodes):
+            unverified.append(f"Horde's children could not be counted on {joined(nodes)}.")
+        alarms = [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms]
         return CheckResult(
-            not error,
-            error,
-            [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms],
-            timeline.missing_processes,
-            list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
-            self._session.lab.beam.tick_s or OTP_TICK_S,
-            self._events,
-            timeline.checked_process_count,
-            list(timeline.outages.values()),
+            passed=not error,
+            error=error,
+            alarms=alarms,
+            missing_processes=timeline.missing_processes,
+            unverified=[*unverified, *gaps],
+            net_ticktime=self._session.lab.beam.tick_s or OTP_TICK_S,
+            timeline=self._events,
+            checked_names=timeline.checked_process_count,
+            not_taken_over=list(timeline.outages.values()),
+            workload=workload,
+            multiplied_children=self._watcher.multiplied,
+            otp_cause=self._otp_cause(),
         )
 
 
 def print_check_result(result: CheckResult, *, as_json: bool) -> ExitStatus:
-    lines = _result_lines(result)
-    if result.evidence is not None:
-        lines = [*exception_lines(result.evidence), *lines, *location_lines(result.evidence)]
-    print_result(to_json(result) if as_json else lines)
+    print_result(to_json(result) if as_json else result_lines(result))
     return EXIT_OK if result.passed else EXIT_FAILURE
-
-
-def _result_lines(result: CheckResult) -> list[str]:
-    checked = "No process was checked, because there were no :global or Horde names."
-    if result.checked_names:
-        checked = (
-            f"Checked {counted(result.checked_names, ':global or Horde name')}; none is missing."
-        )
-    omitted = len(result.not_taken_over) - NAMES_SHOWN
-    steps = dict.fromkeys(alarm.next_step for alarm in result.alarms if alarm.next_step)
-    return [
-        "",
-        f"Passed: no alarm remains. {checked}" if result.passed else f"Failed: {result.error}",
-        *(f"  Alarm: {alarm.text}" for alarm in result.alarms),
-        *(f"  Next step: {step}." for step in steps),
-        *(
-            f"  Never came back: {process.name} ({process.registry}), last on {process.last_node}"
-            for process in result.missing_processes
-        ),
-        *(
-            f"  No other node took over {outage.name} ({outage.registry}). It was missing for "
-            f"{outage.seconds:g} s, until {outage.last_node} was back."
-            for outage in result.not_taken_over[:NAMES_SHOWN]
-        ),
-        *[f"  --json lists {counted(omitted, 'more name')} without a takeover."] * (omitted > 0),
-        *(f"  Unverified: {text}" for text in result.unverified),
-    ]

@@ -7,10 +7,15 @@ import re
 from pathlib import Path
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import parse_node_count, parse_seconds
+from tui.cli.argument_types import parse_node_count, parse_seconds, parse_whole_number
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options
 from tui.cli.parser import Commands, run_async
+
+_REQUIRED_BY = {
+    "check": ("inject", "timeout", "json", "max-outage", "strict"),
+    "workload": ("rate", "max-outage"),
+}
 
 
 def add_mix_command(commands: Commands) -> None:
@@ -31,6 +36,11 @@ def add_mix_command(commands: Commands) -> None:
     add("--env", action="append", type=_check_variable, metavar="NAME=VALUE",
         help="Environment variable for the nodes, in which {port} is the node's PORT and {node} is "
         "its number. Can be repeated. Example: 'HTTP_PORT={port}'")  # fmt: skip
+    add("--workload", type=Path, metavar="FILE.exs",
+        help="File that defines Workload.write(id) and Workload.read(id), which run on every node "
+        "to detect lost writes. It writes to the database that the project is configured to use")  # fmt: skip
+    add("--rate", type=_parse_rate, metavar="N",
+        help="Writes per second through each node, from 1 to 500 (default: 10)")  # fmt: skip
     add("--record", type=Path, metavar="FILE.rec", help="Also record the run to a new file")
     add("--check", action="store_true",
         help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
@@ -38,9 +48,18 @@ def add_mix_command(commands: Commands) -> None:
         help="Inject a fault at the given second of --check. Can be repeated. Examples: '5 kill n3', "
         "'9 start n3', '5 partition n3', '20 heal' (default: a kill, a rolling restart, a split and a pause)")  # fmt: skip
     add("--timeout", type=parse_seconds, metavar="SECONDS",
-        help="Longest time that --check waits for the cluster to settle (default: 30)")  # fmt: skip
+        help="Longest time that --check waits for the cluster to settle, and for writes to reach "
+        "every node (default: 30)")  # fmt: skip
+    add("--max-outage", type=parse_seconds, metavar="SECONDS",
+        help="Longest time for which a running node may acknowledge no write in --check (default: no limit)")  # fmt: skip
+    add("--strict", action="store_true",
+        help="Fail --check unless a workload's writes were all read back")  # fmt: skip
     add("--json", action="store_true", help="Print the result of --check as JSON")
     add_appearance_options(parser)
+
+
+def _parse_rate(text: str) -> int:
+    return parse_whole_number(text, 1, 500, "rate", "a whole number from 1 to 500")
 
 
 def _check_variable(text: str) -> str:
@@ -60,9 +79,10 @@ def _check_variable(text: str) -> str:
 
 
 def mix_command(args: argparse.Namespace) -> ExitStatus:
-    for option in ("inject", "timeout", "json"):
-        if getattr(args, option) and not args.check:
-            raise CommandError(f"--{option} requires --check", EXIT_USAGE)
+    for required, options in _REQUIRED_BY.items():
+        for option in options:
+            if getattr(args, option.replace("-", "_")) and not getattr(args, required):
+                raise CommandError(f"--{option} requires --{required}", EXIT_USAGE)
     from tui.cli.mix.run import run_mix_project
 
     return run_async(run_mix_project(args))

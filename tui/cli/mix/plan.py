@@ -34,6 +34,10 @@ class FaultStep(NamedTuple):
     """Whether the cluster must settle after the step."""
     alone: bool = False
     """Whether a `start` lets the application start before the node has peers."""
+    continues: bool = False
+    """Whether the next step belongs to the same fault, although the cluster settles in between."""
+    title: str = ""
+    """The name of the fault that this step ends. If it is empty, the report lists the commands."""
 
     def target_nodes(self, nodes_by_load: Sequence[NodeId]) -> list[NodeId]:
         """Return the arguments with a node in the place of each `BUSIEST`."""
@@ -57,7 +61,9 @@ def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> lis
         FaultStep("start", busiest, settles=True),
     ]
     for name in names:
-        steps += [FaultStep("leave", (name,)), FaultStep("start", (name,), settles=True)]
+        start = FaultStep("start", (name,), settles=True, continues=True)
+        steps += [FaultStep("leave", (name,)), start]
+    steps[-1] = steps[-1]._replace(continues=False, title="rolling restart")
     if late_join:
         last = (names[-1],)
         steps += [FaultStep("leave", last), FaultStep("start", last, settles=True, alone=True)]

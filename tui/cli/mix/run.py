@@ -15,14 +15,16 @@ from cluster.errors import ExitStatus
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.logs import read_tail
 from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, BeamOptions
+from cluster.lab.beam.workload.file import WorkloadFile
 from cluster.lab.demo import listen_for_stop_signals
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
-from tui.cli.mix.check import CheckResult, FaultTest, print_check_result
+from tui.cli.mix.check import FaultTest, print_check_result
 from tui.cli.mix.evidence import collect_evidence, location_lines
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
+from tui.cli.mix.report import CheckResult
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
 from tui.cli.output import print_result, warn
@@ -32,7 +34,7 @@ from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
 from tui.terminal import is_ansi_terminal
 
-_USAGE_ERRORS: Final = ("bad-name", "bad-node-count", "bad-port", "no-project")
+_USAGE_ERRORS: Final = ("bad-name", "bad-node-count", "bad-port", "bad-workload", "no-project")
 
 
 async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
@@ -47,13 +49,14 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
     )
     evidence = None
     try:
-        session = MixSession(options)
+        workload = WorkloadFile.read(args.workload) if args.workload else None
+        session = MixSession(options, workload, args.rate)
         steps = []
         if args.check:
             steps = (
                 parse_fault_steps(args.inject, options)
                 if args.inject
-                else default_fault_steps(options)
+                else default_fault_steps(options, late_join=workload is not None or args.strict)
             )
         appearance = appearance_from_args(args)
         with _record_session(session, args.record):
@@ -63,6 +66,8 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
                 return INTERRUPTED
             if args.check:
                 return await _run_until_signal(_run_check(session, args, steps))
+            if await _run_until_signal(session.start_workload()) == INTERRUPTED:
+                return INTERRUPTED
             with _record_session(session, args.record):
                 return await _run_session(session, appearance)
         except StartError:
@@ -71,7 +76,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
             raise
         finally:
             with listen_for_stop_signals():  # A second Ctrl-C must not interrupt the cleanup.
-                await session.lab.stop()
+                await session.stop()
     except LabError as error:
         if isinstance(error, StartError) and error.output:
             print_mix_output(f"{error.output}\n".encode())
@@ -95,7 +100,9 @@ async def _run_check(
 ) -> ExitStatus:
     """Run the check. It is always recorded, so that a failure can be replayed."""
     warn(_tick_note(session.lab.beam))
-    test = FaultTest(session, args.timeout, as_json=args.json)
+    test = FaultTest(
+        session, args.timeout, as_json=args.json, max_outage_s=args.max_outage, strict=args.strict
+    )
     recording = args.record or session.lab.root / "check.rec"
     with _record_session(session, recording, announce=args.record is not None):
         result = await test.check(steps)

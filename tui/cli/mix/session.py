@@ -5,13 +5,20 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
+from typing import TypeVar
 
 from cluster.facts import Fact
 from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.options import BeamOptions
+from cluster.lab.beam.workload.file import WorkloadFile
+from cluster.lab.beam.workload.monitor import AUDIT_TIMEOUT_S, AuditMonitor, wait_until_connected
+from cluster.lab.beam.workload.runner import DEFAULT_RATE, Workload
+from cluster.lab.beam.workload.trial import try_workload
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.runtime import clock
+from cluster.runtime.tasks import cancel_and_wait
 from tui.cli.output import ignore_broken_pipe, warn
 from tui.engines.poll import Poll
 from tui.recording.writer import Recorder
@@ -19,6 +26,23 @@ from tui.sources.beam import BeamSource
 from tui.view.format import counted
 
 BATCH_S = 0.05
+JOIN_S = 2.0
+"""Seconds in which libraries form their own clusters, after the nodes have connected."""
+T = TypeVar("T")
+
+
+async def run_alongside(work: Coroutine[None, None, T], *loops: Coroutine[None, None, None]) -> T:
+    """Return the result of `work`, unless one of the endless `loops` raises an exception first."""
+    working = asyncio.create_task(work)
+    looping = [asyncio.create_task(loop) for loop in loops]
+    try:
+        await asyncio.wait([working, *looping], return_when=asyncio.FIRST_COMPLETED)
+        for task in looping:
+            if task.done():
+                task.result()
+        return await working
+    finally:
+        await cancel_and_wait(working, *looping)
 
 
 def print_mix_output(output: bytes) -> None:
@@ -29,9 +53,16 @@ def print_mix_output(output: bytes) -> None:
 
 
 class MixSession:
-    def __init__(self, options: BeamOptions) -> None:
+    def __init__(
+        self, options: BeamOptions, workload: WorkloadFile | None = None, rate: int | None = None
+    ) -> None:
         self._facts: list[Fact] = []
-        self.lab = BeamLab(options, LabFactEmitter(self._facts.append))
+        emitter = LabFactEmitter(self._facts.append)
+        self.lab = BeamLab(options, emitter)
+        self.driver = Driver(self.lab)
+        self.workload: Workload | None = None
+        if workload is not None:
+            self.workload = Workload(self.driver, workload, emitter.emit, rate or DEFAULT_RATE)
         self.recorder: Recorder | None = None
         self._source: BeamSource | None = None
 
@@ -48,6 +79,29 @@ class MixSession:
         warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
         await self.lab.start_nodes()
 
+    async def start_workload(self) -> None:
+        """Start the workload of an interactive run. Raise `WorkloadError` if it is wrong."""
+        if self.workload is None:
+            return
+        warn(f"Trying {self.workload.file.path}…")
+        await wait_until_connected(self.driver)
+        await asyncio.sleep(JOIN_S)
+        await self.workload.start()
+        await try_workload(self.workload, AUDIT_TIMEOUT_S)
+
+    async def stop(self) -> None:
+        if self.workload is not None:
+            await self.workload.stop()
+        await self.lab.stop()
+        await self.driver.stop()
+
+    async def stream_and_audit(self, on_facts: Callable[[list[Fact]], None]) -> None:
+        """Like `stream_facts`, and also audit the workload whenever no fault is in effect."""
+        if self.workload is None:
+            await self.stream_facts(on_facts)
+        else:
+            await run_alongside(self.stream_facts(on_facts), AuditMonitor(self.workload).run())
+
     async def stream_facts(self, on_facts: Callable[[list[Fact]], None]) -> None:
         """Poll the nodes, and record and pass on each batch of facts, until the task is cancelled."""
         self._source = BeamSource(self.lab)
@@ -62,6 +116,9 @@ class MixSession:
                 self._check_not_in_hash_ring()
             polling.result()
         finally:
+            if self.recorder is not None:
+                self.recorder.record_facts(self._facts, clock.now())
+                self._facts.clear()
             polling.cancel()
             await asyncio.wait([polling])
 
@@ -78,4 +135,4 @@ class MixSession:
             for fact in facts:
                 sink(fact)
 
-        await self.stream_facts(pass_on)
+        await self.stream_and_audit(pass_on)

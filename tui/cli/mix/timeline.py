@@ -10,10 +10,12 @@ from msgspec import Struct
 from cluster.facts import Fact, MemberChanged
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.poll import Poll
 from tui.fold.fold import fold
 from tui.sources.recovery_tracker import down_nodes
 from tui.status.health.findings import health_findings
+from tui.status.state.client_writes import AUDIT_SUBCODES
 from tui.view.model import ClusterView
 
 QUIET_US: Final = 3_000_000
@@ -25,6 +27,7 @@ NAMES_SHOWN: Final = 3
 EventKind = Literal[
     "fault", "connected", "disconnected", "alarm", "cleared",
     "process-gone", "process-back", "process-moved", "duplicate", "settled",
+    "process-ended", "audit", "multiplied",
 ]  # fmt: skip
 _ProcessName = tuple[str, str]
 """A registry and a name in it."""
@@ -62,6 +65,8 @@ class Timeline:
         self._registered_at: dict[_ProcessName, int] = {}
         self._expected: dict[_ProcessName, NodeId] = {}
         """The names that must come back, each with the node that last ran it."""
+        self._duplicated_at: dict[_ProcessName, int] = {}
+        """The time at which each name last ran twice, if it hasn't run steadily since."""
         self._stranded_at: dict[_ProcessName, int] = {}
         """The time since which each name has been missing together with its node."""
         self.outages: dict[_ProcessName, ProcessOutage] = {}
@@ -78,6 +83,13 @@ class Timeline:
     @property
     def checked_process_count(self) -> int:
         return len(self._expected)
+
+    @property
+    def has_only_global_duplicates(self) -> bool:
+        """Whether duplicate names in `:global` are all that keeps the cluster from settling."""
+        registries = {registry for (registry, _), hosts in self._hosts.items() if len(hosts) > 1}
+        has_other_alarm = any(alarm.subcode != "name-runs-twice" for alarm in self.alarms)
+        return registries == {GLOBAL} and not has_other_alarm and not self.missing_processes
 
     @property
     def has_settled(self) -> bool:
@@ -101,6 +113,17 @@ class Timeline:
         for name, since in self._registered_at.items():
             if now - since >= ESTABLISHED_US:
                 self._expected[name] = self._hosts[name][0]
+
+    def record_normal_exit(self, name: _ProcessName, node: NodeId, now: int) -> None:
+        """Stop expecting a name whose process has finished. One of two duplicates must survive."""
+        if name in self._duplicated_at:
+            return
+        if name in self._registered_at:
+            self._registered_at[name] = now
+        self._stranded_at.pop(name, None)
+        if self._expected.pop(name, None) is not None:
+            text = f"Ended normally on {node}: {_describe_names([name])}"
+            self.emit_event("process-ended", text, now)
 
     def observe(self, facts: Sequence[Fact], poll: Poll, now: int) -> None:
         """Apply new facts. `poll` is the latest poll, which may have been observed before."""
@@ -132,7 +155,12 @@ class Timeline:
 
         The alarm about an absent member ends when the member responds, not when its process starts.
         """
-        self.alarms = [finding for finding in health_findings(self.view, now) if finding.alarm]
+        self.alarms = [
+            finding
+            for finding in health_findings(self.view, now)
+            if finding.alarm
+            and finding.subcode not in AUDIT_SUBCODES  # These have their own report.
+        ]
         current: dict[tuple[str, str], list[Finding]] = {}
         for alarm in self.alarms:
             # The node that notices a lost connection first disagrees, but isn't at fault.
@@ -162,6 +190,7 @@ class Timeline:
         self._hosts = hosts
         self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
         self._track_outages(poll)
+        self._track_duplicates(poll.at)
         changes: dict[tuple[EventKind, str], list[_ProcessName]] = {}
         for name in sorted(self._expected.keys() | (before.keys() & hosts.keys())):
             if (nodes := hosts.get(name, ())) != before.get(name, ()):
@@ -172,6 +201,15 @@ class Timeline:
                     self._expected[name] = nodes[0]
         for (kind, text), names in changes.items():
             self.emit_event(kind, f"{text}: {_describe_names(names)}", poll.at)
+
+    def _track_duplicates(self, now: int) -> None:
+        for name, at in list(self._duplicated_at.items()):
+            is_awaited = name in self._expected and name not in self._hosts
+            if now - at >= QUIET_US and not is_awaited:
+                del self._duplicated_at[name]
+        for name, hosts in self._hosts.items():
+            if len(hosts) > 1:
+                self._duplicated_at[name] = now
 
     def _track_outages(self, poll: Poll) -> None:
         absent = down_nodes(poll).union(poll.silent)

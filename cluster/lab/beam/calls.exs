@@ -1,0 +1,125 @@
+# Loads and calls the user's workload. `driver.exs` copies this module to the application's nodes.
+# Each public function returns `{status, text}`.
+defmodule Masterless.Calls do
+  @compile {:no_warn_undefined, [Workload, {Code, :with_diagnostics, 1}]}
+  @text_max 1_000
+
+  # Runs a function in its own process, like a web request. The process prints to the node's log,
+  # and exits normally, so that the processes linked to it keep running.
+  def isolated(module, function, arguments, timeout_ms) do
+    caller = self()
+
+    {pid, monitor} =
+      spawn_monitor(fn ->
+        Process.group_leader(self(), Process.whereis(:user))
+        send(caller, {self(), apply_safely(module, function, arguments)})
+      end)
+
+    receive do
+      {^pid, reply} -> reply
+      {:DOWN, ^monitor, _, _, reason} -> {:unknown, describe(:exit, reason, [])}
+    after
+      timeout_ms ->
+        Process.exit(pid, :kill)
+        {:unknown, "did not return in #{div(timeout_ms, 1000)} s"}
+    end
+  end
+
+  def write(id) do
+    case Workload.write(String.to_integer(id)) do
+      :ok -> {:ok, ""}
+      {:ok, _} -> {:ok, ""}
+      {:error, :timeout} = other -> {:unknown, returned(other)}
+      other -> {:error, returned(other)}
+    end
+  end
+
+  def read(id) do
+    case Workload.read(String.to_integer(id)) do
+      true -> {:ok, ""}
+      false -> {:absent, ""}
+      other -> {:error, returned(other)}
+    end
+  end
+
+  def peers, do: {:ok, Enum.join(Node.list(), " ")}
+
+  # Compiles the file `copy` under the name `file`, and lists the functions of `Workload`.
+  def load(copy, file) do
+    if match?([_ | _], :code.which(Workload)) do
+      {:error, "#{file}: the project has its own module Workload, which this file would replace"}
+    else
+      with :ok <- compile(File.read!(copy), file), do: list_functions(file)
+    end
+  end
+
+  defp list_functions(file) do
+    if :erlang.module_loaded(Workload) do
+      functions = for {name, arity} <- Workload.__info__(:functions), do: "#{name}/#{arity}"
+      {:ok, Enum.join(functions, " ")}
+    else
+      {:error, "#{file}: the file must define a module named Workload"}
+    end
+  end
+
+  # Since Elixir 1.15, the reason for a compile error is in the diagnostics, not in the exception.
+  defp compile(source, file) do
+    Code.ensure_loaded(Code)
+
+    if function_exported?(Code, :with_diagnostics, 1) do
+      {result, diagnostics} = Code.with_diagnostics(fn -> compile_source(source, file) end)
+
+      case Enum.find(diagnostics, &(&1.severity == :error)) do
+        nil -> result
+        %{position: {line, _column}, message: message} -> compile_error(file, line, message)
+        %{position: line, message: message} -> compile_error(file, line, message)
+      end
+    else
+      compile_source(source, file)
+    end
+  end
+
+  defp compile_source(source, file) do
+    Code.compile_string(source, file)
+    :ok
+  catch
+    :error, %{line: line, description: description} ->
+      compile_error(file, line, description)
+
+    kind, reason ->
+      message = Exception.format_banner(kind, reason, __STACKTRACE__)
+      compile_error(file, line_in(__STACKTRACE__, file), message)
+  end
+
+  defp compile_error(file, line, message) when line in [nil, 0],
+    do: {:error, "#{file}: #{shorten(message)}"}
+
+  defp compile_error(file, line, message), do: {:error, "#{file}:#{line}: #{shorten(message)}"}
+
+  defp apply_safely(module, function, arguments) do
+    apply(module, function, arguments)
+  catch
+    :exit, reason -> {:unknown, describe(:exit, reason, __STACKTRACE__)}
+    kind, reason -> {:error, describe(kind, reason, __STACKTRACE__)}
+  end
+
+  # The second line of the text is the number of the workload's line that failed, if it is known.
+  defp describe(kind, reason, stacktrace) do
+    lines = for {Workload, _, _, location} <- stacktrace, do: location[:line]
+    banner = Exception.format_banner(kind, reason, stacktrace)
+    "failed with #{shorten(banner)}\n#{List.first(lines)}"
+  end
+
+  defp line_in(stacktrace, file) do
+    Enum.find_value(stacktrace, fn entry ->
+      location = elem(entry, tuple_size(entry) - 1)
+      Path.basename(location[:file] || "") == Path.basename(file) && location[:line]
+    end)
+  end
+
+  defp returned(value), do: "returned #{shorten(inspect(value, limit: 10))}"
+
+  defp shorten(text) do
+    text |> String.slice(0, @text_max) |> String.split() |> Enum.join(" ")
+  end
+end

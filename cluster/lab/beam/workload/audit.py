@@ -1,0 +1,90 @@
+"""Reads acknowledged writes back through every node, and classifies those that aren't found."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.lab.beam.driver import Reply
+from cluster.lab.beam.workload.ledger import AcknowledgedWrite
+from cluster.values.members import NodeId
+from cluster.values.writes import WriteState
+
+READERS: Final = 8
+"""Number of concurrent reads through each node."""
+RETRY_EVERY_S: Final = 1.0
+
+Read = Callable[[NodeId, int], Awaitable[Reply]]
+
+
+class Reading(Struct, frozen=True):
+    """The result of reading one write through every node."""
+
+    write: AcknowledgedWrite
+    state: WriteState | None
+    failures: dict[NodeId, Reply]
+    """The replies of the nodes that didn't find the write."""
+
+    @property
+    def is_new_failure(self) -> bool:
+        return self.state is not None and self.state != self.write.state
+
+
+class Audit:
+    def __init__(self, read: Read, nodes: Sequence[NodeId], *, has_all_nodes: bool) -> None:
+        """`has_all_nodes` is false if a member is down or paused, and so might have any write."""
+        self._read = read
+        self._nodes = nodes
+        self._has_all_nodes = has_all_nodes
+        self._readings: dict[int, Reading] = {}
+
+    async def run(self, writes: Sequence[AcknowledgedWrite], timeout_s: float) -> list[Reading]:
+        """Read the writes for up to `timeout_s`, and then retry the failures for as long again.
+
+        The result omits the writes that weren't reached. The order of the reads is random, so the
+        other writes are a fair sample.
+        """
+        loop = asyncio.get_running_loop()
+        shuffled = Random(len(writes)).sample(writes, len(writes))
+        await self._read_all(shuffled, loop.time() + timeout_s)
+        deadline = loop.time() + timeout_s
+        while loop.time() < deadline:
+            failed = [each.write for each in self._readings.values() if each.is_new_failure]
+            if not failed:
+                break
+            await asyncio.sleep(min(RETRY_EVERY_S, timeout_s / 4))
+            await self._read_all(failed, deadline)
+        return list(self._readings.values())
+
+    async def _read_all(self, writes: Sequence[AcknowledgedWrite], deadline: float) -> None:
+        remaining = iter(writes)
+
+        async def read_remaining() -> None:
+            for write in remaining:
+                if asyncio.get_running_loop().time() >= deadline:
+                    return
+                self._readings[write.id] = await self._read_everywhere(write)
+
+        await asyncio.gather(*(read_remaining() for _ in range(READERS)))
+
+    async def _read_everywhere(self, write: AcknowledgedWrite) -> Reading:
+        replies = await asyncio.gather(*(self._read(node, write.id) for node in self._nodes))
+        by_node = zip(self._nodes, replies, strict=True)
+        failures = {node: reply for node, reply in by_node if reply.status != "ok"}
+        return Reading(write, self._classify(write, replies), failures)
+
+    def _classify(self, write: AcknowledgedWrite, replies: Sequence[Reply]) -> WriteState | None:
+        statuses = {reply.status for reply in replies}
+        if statuses == {"ok"}:
+            return None
+        if write.state == "lost" and "ok" not in statuses:
+            return "lost"
+        if statuses == {"absent"}:
+            return "lost" if self._has_all_nodes else "missing"
+        if statuses >= {"ok", "absent"}:
+            return "missing"
+        return "unreadable"

@@ -1,0 +1,54 @@
+"""The user's workload file."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.input_limits import read_file
+from cluster.lab.beam.driver import Reply
+from cluster.lab.lab_facts import LabError
+from cluster.text_files import decode_text
+
+BYTES_MAX: Final = 2**20
+
+
+class WorkloadError(LabError):
+    """The workload is wrong, so it can't show whether the application loses data."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, kind="bad-workload")
+
+
+class WorkloadFile(Struct, frozen=True):
+    path: Path
+    source: str
+
+    @classmethod
+    def read(cls, path: Path) -> WorkloadFile:
+        try:
+            return cls(path, decode_text(read_file(path, BYTES_MAX)))
+        except OSError as error:
+            reason = error.strerror or str(error)
+        except ValueError:
+            reason = "it is not UTF-8 text"
+        raise WorkloadError(f"Cannot read the workload {path}: {reason}.")
+
+    def locate(self, function: str) -> str:
+        """Return `FILE:LINE` for a function of `Workload`, or for the module if it has none."""
+        module = re.search(r"^[ \t]*defmodule\s+Workload[\s,]", self.source, re.MULTILINE)
+        if module is None:
+            return str(self.path)
+        definition = re.compile(rf"^[ \t]*def(p|delegate)?\s+{function}\b", re.MULTILINE)
+        found = definition.search(self.source, module.start()) or module
+        line = self.source.count("\n", 0, found.start()) + 1
+        return f"{self.path}:{line}"
+
+    def describe_failure(self, function: str, reply: Reply) -> str:
+        """Describe a failed call, as in "w.exs:3: Workload.read/1 returned nil"."""
+        problem, _, line = reply.text.partition("\n")
+        location = f"{self.path}:{line}" if line.isdecimal() else self.locate(function)
+        return f"{location}: Workload.{function}/1 {problem}"
