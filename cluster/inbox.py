@@ -182,12 +182,14 @@ class Inbox:
                 self.prober.on_ping(ping, sender, event.source)
             case Ack() as ack:
                 self.prober.on_ack(ack, sender)
+                self.transfers.on_peer_filled(sender, event.packet.epoch, ack.filled_ring)
             case PingReq() as request:
                 self.prober.on_ping_req(request, sender)
             case Nack() as nack:
                 self.prober.on_nack(nack, sender)
             case PushPull() as view:
                 self.view_exchange.on_push_pull(view, sender, event.source)
+                self.transfers.losses.on_push_pull(view.losses, sender)
             case Gossip() | Hello():
                 pass  # The packet's membership updates have already been applied.
 
@@ -277,6 +279,7 @@ class Inbox:
             case Forwarded(number, response):
                 self.coordinator.writes.on_forward_response(number, response, sender)
             case Fetch() as fetch:
+                self.transfers.source.on_requester_seen(sender, event.packet.epoch)
                 self.transfers.source.send_page(fetch, sender)
             case FetchPage() as page:
                 self.transfers.on_page(page, sender)

@@ -126,6 +126,8 @@ class CorruptionFound(Struct, frozen=True):
     kind: CorruptionKind
     partition: int
     count: int
+    positions: tuple[bytes, ...] = ()
+    """The scan positions of the corrupt records. Empty if the affected keys are unknown."""
 
 
 class PersistRefused(Struct, frozen=True):
@@ -172,6 +174,16 @@ class ForgetCommand(Struct, frozen=True):
     """
 
     names: tuple[NodeId, ...]
+
+
+class AcceptLossCommand(Struct, frozen=True):
+    """A request to stop reporting missing data, and to serve what remains.
+
+    The node responds once the change is persisted.
+    """
+
+    partitions: tuple[int, ...] | None = None
+    """The partitions whose empty start is accepted, or None for all of them."""
 
 
 class TransferCommand(Struct, frozen=True):
@@ -297,6 +309,7 @@ Request = (
     | LeaveCommand
     | DrainCommand
     | ForgetCommand
+    | AcceptLossCommand
     | TransferCommand
     | SnapshotQuery
     | BroadcastRequest

@@ -14,6 +14,7 @@ from msgspec import Meta, Struct
 
 from cluster.facts import RefusalCode
 from cluster.values.crdt import Update
+from cluster.values.losses import DiskIds, LossRecords
 from cluster.values.members import (
     NOBODY,
     Address,
@@ -68,6 +69,8 @@ class Ack(Struct, frozen=True, array_like=True, tag=2):
     target: Name
     commits: Count = 0
     """Number of commits to the sender's disk, as in `PushPull.commits`."""
+    filled_ring: Annotated[str, Meta(max_length=8)] = ""
+    """The digest of the sender's ring if the sender has finished all of its transfers."""
 
 
 class PingReq(Struct, frozen=True, array_like=True, tag=3):
@@ -132,6 +135,8 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     """The sender's voters, sorted. Empty if its architecture isn't `majority`. None from earlier releases."""
     established: bool = False
     """Whether the sender belongs to a cluster that has served with these `founders`."""
+    losses: LossRecords | None = None
+    """The sender's records of partitions that started empty. None from earlier releases."""
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):
@@ -487,6 +492,12 @@ class FetchPage(Struct, frozen=True, array_like=True, tag=13):
     total: Count = 0
     """Number of keys that the source stores for the partition, for estimating the remaining time.
     """
+    disk: Count = 0
+    """The source's `Claim.disk`, or 0 if it is unknown."""
+    holders: DiskIds = ()
+    """If the source's copy is incomplete, the disks that might have the partition's data."""
+    losses: LossRecords = ()
+    """The source's records of times when the partition started empty."""
 
 
 class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
@@ -742,6 +753,8 @@ class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
     """The checksum of the sender's founders, or 0 from earlier releases."""
     origin: Count = 0
     """The boot epoch of the master that founded the sender's data, or 0 if it is unknown."""
+    per_key_recovery: bool = False
+    """Whether the candidate understands `CopyPage.unreadable`. False from earlier releases."""
 
 
 class Vote(Struct, frozen=True, array_like=True, tag=57):
@@ -780,6 +793,8 @@ class CopyRequest(Struct, frozen=True, array_like=True, tag=58):
     term: Count
     partition: Partition
     after: bytes
+    per_key_recovery: bool = False
+    """Whether the requester understands `CopyPage.unreadable`. False from earlier releases."""
 
 
 class CopyPage(Struct, frozen=True, array_like=True, tag=59):
@@ -793,6 +808,8 @@ class CopyPage(Struct, frozen=True, array_like=True, tag=59):
     records: RecordPage
     last: bool
     seq: Count
+    unreadable: Annotated[tuple[bytes, ...], Meta(max_length=65_536)] = ()
+    """The scan positions of the partition's keys whose latest write the sender can't determine."""
 
 
 # --- rooms ---------------------------------------------------------------------------------------

@@ -29,6 +29,7 @@ from cluster.facts import (
 )
 from cluster.inbox import Inbox
 from cluster.inputs import (
+    AcceptLossCommand,
     Booted,
     CorruptionFound,
     DnsChanged,
@@ -60,6 +61,8 @@ from cluster.masters.failover import Failover
 from cluster.masters.fixed import PrimaryPolicy, SingleMaster
 from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.majority import Majority
+from cluster.masters.scrub import Scrubber
+from cluster.membership.holders import SavedHolders
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import MemberListSync
 from cluster.membership.membership import Membership
@@ -91,6 +94,7 @@ from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import decode_or_none
+from cluster.values.losses import Loss
 from cluster.values.members import Address, Claim, NodeId
 from cluster.values.receipts import ReceiptArchive
 from cluster.values.room_jobs import WorkerReport
@@ -132,6 +136,7 @@ class Node:
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
         self.coordinator.reads.receiving = self.transfers.receiving
         self.trees = MerkleTrees(out, config.repair, cache, config.ring.partitions)
+        self._scrubber = Scrubber(out, records)
         cache.on_change = self._on_record_changed
         self.misplaced = MisplacedCopies(out, config.repair, placement, cache, hints, self.trees)
         self.misplaced.on_drop = self.transfers.source.on_copy_dropped
@@ -170,6 +175,7 @@ class Node:
         """The membership version and the ring for which room placement was last checked."""
         self.flows = Pipelines(out, config.flow, members, rng)
         self._connect_membership_callbacks()
+        self._connect_loss_callbacks()
         placement.on_changed = self._on_ring_changed
         sources = ReportSources(
             members,
@@ -232,6 +238,16 @@ class Node:
         self.view_exchange.on_all_whole = self._save_state
         self.view_exchange.whole = self.transfers.is_complete
 
+    def _connect_loss_callbacks(self) -> None:
+        losses = self.transfers.losses
+        losses.save = self._save_state
+        losses.announce = self.view_exchange.announce_to_live_members
+        self.view_exchange.losses = lambda: losses.records
+        self.members.on_updated = self.transfers.on_member_updated
+        if self.policy.merges:
+            losses.owner_has_data = self.antientropy.owner_has_data
+            self.prober.filled_ring = self.transfers.filled_ring
+
     def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
         """Return a table that maps every `Input` type to its handler."""
         return {
@@ -279,7 +295,7 @@ class Node:
         self._out.emit(RecordCorrupted(event.kind, event.partition, event.count))
         if event.kind == "record":
             self.trees.invalidate((event.partition,))
-            self.policy.damaged()
+            self.policy.damaged(frozenset((event.partition, p) for p in event.positions))
 
     def _on_request_abandoned(self, event: RequestAbandoned) -> None:
         self.coordinator.operations.abandon(event.id)
@@ -319,11 +335,12 @@ class Node:
             self.trees.boot()
             self.antientropy.boot()
             out.set_timer(("reap",), out.now + self.config.reap.period_us)
+        else:
+            self._scrubber.schedule_pass()
         state = self._load_state()
         # An empty disk counts as new, even if an earlier boot used it briefly. A restored disk also
-        # gets a new identity, so that peers don't compare its commit count with the old one. A
-        # voter's disk isn't new even without keys, because it might be an older copy.
-        new_disk = drained or event.restored or not (keys or state or self.policy.stores_vote())
+        # gets a new identity, so that peers don't compare its commit count with the old one.
+        new_disk = drained or event.restored or not (keys or state or self._is_empty_disk_in_use())
         disks.may_be_older_copy = not new_disk
         self.members.set_disk_creation_epoch(self._load_disk_creation_epoch(is_new_disk=new_disk))
         if state is not None:
@@ -333,6 +350,7 @@ class Node:
             self.placement.restore_ring(state.ring)
             # If this node left before the restart, the saved ring excludes it and must be updated.
             self.placement.schedule_ring_rebuild()
+            self.transfers.restore_history(state.holders, state.losses)
             self.view_exchange.announce_restart()
             self.transfers.resume_after_restart(state.complete, state.unproven)
             if state.drained:
@@ -352,6 +370,14 @@ class Node:
         if self._may_join_any_cluster() and not self.identity.knows_no_peers:
             self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
+
+    def _is_empty_disk_in_use(self) -> bool:
+        """Return whether a disk without keys keeps its identity. A voter's disk might be an older
+        copy, and peers would report a new disk of a `single` master as a loss.
+        """
+        if self.config.architecture.kind == "single":
+            return bool(self._records.meta(DISK_EPOCH_KEY))
+        return self.policy.stores_vote()
 
     def _load_disk_creation_epoch(self, *, is_new_disk: bool) -> int:
         """Return when this disk was first used, as the boot epoch of that run. Return 0 if an
@@ -402,7 +428,15 @@ class Node:
         drain_status = self.drain.progress()
         drained = drain_status is not None and not drain_status.leaving
         unproven = tuple(sorted(self.transfers.unproven))
-        state = SavedState(claims, self.placement.ring.members, complete, drained, unproven)
+        state = SavedState(
+            claims,
+            self.placement.ring.members,
+            complete,
+            drained,
+            unproven,
+            holders=self.transfers.holders.to_saved(),
+            losses=self.transfers.losses.records,
+        )
         self._out.persist((PutMeta(SAVED_STATE, state.to_bytes()),))
 
     # --- events that affect several components ------------------------------------------------
@@ -458,17 +492,15 @@ class Node:
             case GetRequest() | PutRequest() | DeleteRequest() | UpdateRequest() as request:
                 self.coordinator.handle_request(ReplyTo(event.id), request)
             case JoinCommand(address):
-                if len(self.placement.ring.members) == 1:
-                    self._mark_partitions_incomplete()
-                self.identity.allow_adopting_cluster_id()
-                self.view_exchange.join((address,), adopt_identity=True)
-                self._out.reply(event.id, None)
+                self._handle_join_request(event.id, address)
             case LeaveCommand():
                 self.departure.leave(event.id, drain=self.policy.merges)
             case DrainCommand(on):
                 self._handle_drain_request(event.id, draining=on)
             case ForgetCommand(names):
                 self._forget_members(event.id, names)
+            case AcceptLossCommand(partitions):
+                self._accept_loss(event.id, partitions)
             case TransferCommand() as command:
                 self.transfers.cancel_or_resume(event.id, command)
             case SnapshotQuery():
@@ -482,6 +514,13 @@ class Node:
             case request:
                 self.topics.handle_request(event.id, request)
                 self.rooms.on_subscribers_changed()
+
+    def _handle_join_request(self, request_id: RequestId, address: Address) -> None:
+        if len(self.placement.ring.members) == 1:
+            self._mark_partitions_incomplete()
+        self.identity.allow_adopting_cluster_id()
+        self.view_exchange.join((address,), adopt_identity=True)
+        self._out.reply(request_id, None)
 
     def _handle_drain_request(self, request_id: RequestId, *, draining: bool) -> None:
         if not self.policy.merges:
@@ -505,7 +544,18 @@ class Node:
                 return
         for name in names:
             self.members.forget(name)
+        self._reply_when_stored(request_id)
 
+    def _accept_loss(self, request_id: RequestId, partitions: tuple[int, ...] | None) -> None:
+        if partitions is None:
+            partitions = tuple(range(self.config.ring.partitions))
+        self.transfers.losses.accept(partitions)
+        self.transfers.unproven.clear()
+        self.policy.accept_loss()
+        self._save_state()
+        self._reply_when_stored(request_id)
+
+    def _reply_when_stored(self, request_id: RequestId) -> None:
         def on_stored(error: str) -> None:
             detail = f"the change could not be saved, so a restart would undo it: {error}"
             self._out.reply(request_id, Refusal(503, "not stored", detail) if error else None)
@@ -557,6 +607,8 @@ class Node:
             "left": lambda _timer, _late: self.departure.finish_leaving(),
             "hints": lambda timer, _late: self.hints.retry_delivery(NodeId(timer[1])),
             "transfers": lambda _timer, _late: self.transfers.run_pending(),
+            "losses": lambda _timer, _late: self.transfers.losses.tick(),
+            "scrub": lambda _timer, _late: self._scrubber.read_next_page(),
             "drain": lambda _timer, _late: self.drain.tick(),
             "spread": lambda timer, _late: self.topics.on_timer(timer[1]),
             "trees": lambda _timer, _late: self.trees.tick(),
@@ -584,6 +636,8 @@ class SavedState(msgspec.Struct, frozen=True, array_like=True):
     """Whether the node was drained without leaving the cluster."""
     unproven: tuple[int, ...] = ()
     """Partitions whose data may be incomplete (see `Transfers.unproven`)."""
+    holders: SavedHolders = ()
+    losses: tuple[Loss, ...] = ()
 
     def to_bytes(self) -> bytes:
         """Encode the state for storage."""

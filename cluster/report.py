@@ -24,7 +24,7 @@ from cluster.store.hints import Hints
 from cluster.store.placement import Placement
 from cluster.store.transfer import Transfers
 from cluster.streams.topics import Topics
-from cluster.values.snapshot import OperationRates, RecentOperations, TreeComparison
+from cluster.values.snapshot import LostPartitions, OperationRates, RecentOperations, TreeComparison
 
 REFUSALS_MAX = 64
 OTHER_SECRETS_MAX = 64
@@ -137,6 +137,12 @@ class NodeStatusReporter(Struct):
         merges = self.sources.coordinator.policy.merges
         return self.sources.antientropy.latest_comparisons() if merges else ()
 
+    def _lost_partitions(self) -> tuple[LostPartitions, ...] | None:
+        """Return the partitions that lack their data, or None if every node has every partition."""
+        if self.config.architecture.kind in ("failover", "majority"):
+            return None
+        return self.sources.transfers.losses.status_rows()
+
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
         sources = self.sources
@@ -176,6 +182,7 @@ class NodeStatusReporter(Struct):
             recent=self._recent_operations(),
             path_problems=self.measured.path_problems,
             voting=sources.coordinator.policy.voting_state(),
+            lost_partitions=self._lost_partitions(),
         )
 
     def _recent_operations(self) -> RecentOperations:
@@ -236,6 +243,7 @@ class NodeStatusReporter(Struct):
                 recent=self._recent_operations(),
                 path_problems=measured.path_problems,
                 voting=sources.coordinator.policy.voting_state(),
+                lost_partitions=self._lost_partitions(),
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}

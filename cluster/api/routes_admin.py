@@ -26,6 +26,7 @@ from cluster.api.http import (
 )
 from cluster.facts import Fact
 from cluster.inputs import (
+    AcceptLossCommand,
     DrainCommand,
     ForgetCommand,
     JoinCommand,
@@ -33,6 +34,7 @@ from cluster.inputs import (
     SnapshotQuery,
     TransferCommand,
 )
+from cluster.messages import Partitions
 from cluster.undecodable import UNDECODABLE, describe_validation_error
 from cluster.values.faults import DELAY_MS_MAX, FAULTS, FaultKind
 from cluster.values.members import Address, EpochAndSeq, NodeId
@@ -66,6 +68,12 @@ class _Forget(Struct, frozen=True, tag="forget", tag_field="command", forbid_unk
     nodes: Annotated[tuple[_Peer, ...], Meta(min_length=1, max_length=256)]
 
 
+class _AcceptLoss(
+    Struct, frozen=True, tag="accept-loss", tag_field="command", forbid_unknown_fields=True
+):
+    partitions: Partitions | None = None
+
+
 class _Transfer(
     Struct, frozen=True, tag="transfer", tag_field="command", forbid_unknown_fields=True
 ):
@@ -81,7 +89,7 @@ class _Fault(Struct, frozen=True, forbid_unknown_fields=True):
     delay_ms: Annotated[int, Meta(ge=0, le=DELAY_MS_MAX)] = 0
 
 
-_Command = _Join | _Leave | _Drain | _Undrain | _Forget | _Transfer
+_Command = _Join | _Leave | _Drain | _Undrain | _Forget | _AcceptLoss | _Transfer
 _commands: msgspec.json.Decoder[_Command] = msgspec.json.Decoder(_Command)
 _faults = msgspec.json.Decoder(_Fault)
 
@@ -107,6 +115,7 @@ async def post_command(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
 
     - `{"command": "join", "address": "HOST:PORT"}`
     - `{"command": "forget", "nodes": ["n4"]}`
+    - `{"command": "accept-loss", "partitions": [17]}` (all partitions by default)
     - `{"command": "transfer", "partition": 17, "do": "cancel"}` (or `"resume"`)
     """
     request.parse_query()
@@ -120,6 +129,8 @@ async def post_command(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
             node_command = DrainCommand(on=isinstance(parsed, _Drain))
         case _Forget(nodes):
             node_command = ForgetCommand(tuple(map(NodeId, nodes)))
+        case _AcceptLoss(partitions):
+            node_command = AcceptLossCommand(partitions)
         case _Transfer():
             node_command = TransferCommand(parsed.partition, parsed.do)
     await submit_to_node(api.node, node_command, object)

@@ -16,11 +16,13 @@ from cluster.messages import (
     CopyRequest,
 )
 from cluster.outbox import OnPersisted, Outbox
+from cluster.store.policy import NO_KEYS, KeyPositions
 from cluster.store.ring import partition_of
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.versions import (
     Record,
     Versions,
+    scan_position,
     with_receipts,
 )
 
@@ -45,6 +47,13 @@ def read_sync_page(
     last = not rows or not records.scan(request.partition, rows[-1][0], 1)
     page = tuple((key, record.versions) for key, record in rows)
     return CopyPage(request.number, request.partition, page, last, write_seq)
+
+
+def without_keys(copy: PartitionRecords, partition: int, keys: KeyPositions) -> PartitionRecords:
+    """Return the records of a partition, except for those of `keys`."""
+    if not keys:
+        return copy
+    return {key: v for key, v in copy.items() if (partition, scan_position(key)) not in keys}
 
 
 def scan_partition(config: Config, records: Records, partition: int) -> PartitionRecords:
@@ -83,6 +92,8 @@ class FullSyncReader:
         self._after = b""
         self._copy: PartitionRecords = {}
         self._requested_at = 0
+        self.unreadable = NO_KEYS
+        """The keys whose latest write the source can't determine."""
 
     @property
     def is_done(self) -> bool:
@@ -91,7 +102,9 @@ class FullSyncReader:
     def request_page(self) -> None:
         self._requested_at = self._out.now
         if self.holder in self._members.claims:
-            body = CopyRequest(self.number, self._term, self.partition, self._after)
+            body = CopyRequest(
+                self.number, self._term, self.partition, self._after, per_key_recovery=True
+            )
             self._members.send(self.holder, body)
 
     def retry_timed_out_page(self) -> None:
@@ -103,6 +116,7 @@ class FullSyncReader:
     def on_page(self, page: CopyPage) -> None:
         if page.number != self.number or page.partition != self.partition or self.is_done:
             return
+        self.unreadable |= {(page.partition, position) for position in page.unreadable}
         self._copy.update(
             (key, versions)
             for key, versions in page.records
@@ -144,6 +158,8 @@ class FollowerReplica:
         self.durable = 0
         """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
         self._reader: FullSyncReader | None = None
+        self.blocked = NO_KEYS
+        """The keys that the master couldn't recover. The copy leaves their local records alone."""
         self._discarded = 0
         self._report_discards = report_discards
         """Whether a master acknowledges writes without followers. If so, discarded writes are
@@ -224,9 +240,10 @@ class FollowerReplica:
         self, sync_id: int, partition: int, master_copy: PartitionRecords, _write_seq: int
     ) -> None:
         """Replace the local records of a partition with the master's records."""
-        writes = tuple(self._diff_partition(partition, master_copy))
         if sync_id != self._number or self._reader is None:
             return
+        self.blocked = self._reader.unreadable
+        writes = tuple(self._diff_partition(partition, master_copy))
         last = self._reader.is_done
         if last:
             self._reader = None
@@ -248,6 +265,8 @@ class FollowerReplica:
     def _diff_partition(self, partition: int, master_copy: PartitionRecords) -> Iterator[DiskWrite]:
         current_term = (self.term, self.master)
         local_copy = scan_partition(self._out.config, self._records, partition)
+        local_copy = without_keys(local_copy, partition, self.blocked)
+        master_copy = without_keys(master_copy, partition, self.blocked)
         for key, local_versions in local_copy.items():
             local_stamp = write_stamp_of(local_versions)
             master_stamp = write_stamp_of(master_copy[key]) if key in master_copy else None

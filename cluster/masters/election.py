@@ -15,6 +15,7 @@ from cluster.effects import PutMeta, Records
 from cluster.membership.membership import Membership
 from cluster.messages import Vote, VoteRequest
 from cluster.outbox import Outbox
+from cluster.store.policy import NO_KEYS, KeyPositions
 from cluster.undecodable import decode_or_none
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import VoterRole, VotingState
@@ -22,6 +23,8 @@ from cluster.values.snapshot import VoterRole, VotingState
 _STATE_KEY: Final = "promise"
 _MASK_BITS: Final = 53
 """Number of bits in the `enrolled` mask. Any further founders are assumed to be enrolled."""
+UNREADABLE_KEYS_MAX: Final = 1_024
+"""Number of corrupt records above which the whole disk counts as damaged."""
 
 HasWon = bool
 VoteGranted = bool
@@ -52,6 +55,13 @@ class _DurableVoteState(msgspec.Struct, frozen=True, array_like=True):
     """
     enrolled: int = 0
     """Bit mask of the founders that have had a complete copy of the data."""
+    unreadable: tuple[tuple[int, bytes], ...] = ()
+    """The sorted keys to which `lost` is limited. If this is empty, `lost` applies to every key."""
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether the disk might have lost the record of any key."""
+        return self.lost and not self.unreadable
 
 
 class Election:
@@ -100,7 +110,9 @@ class Election:
         self._promise = self.load()
         self._durable_term = self._promise.term
         if self._members.disks.restored:
-            self._promise = replace(self._promise, intact=False, lost=False, restored=True)
+            self._promise = replace(
+                self._promise, intact=False, lost=False, restored=True, unreadable=()
+            )
         self._save(self._promise)
 
     # --- persistent state ---------------------------------------------------------------------
@@ -118,7 +130,12 @@ class Election:
     @property
     def may_vote(self) -> bool:
         """Whether this node may vote."""
-        return self._out.name in self.voters and not self._promise.lost
+        return self._out.name in self.voters and not self._promise.is_damaged
+
+    @property
+    def unreadable_keys(self) -> KeyPositions:
+        """The keys for which this node's disk doesn't count in a recovery."""
+        return frozenset(self._promise.unreadable)
 
     @property
     def synced_voters_mask(self) -> int:
@@ -132,12 +149,19 @@ class Election:
         established = self._promise.served or self._founders.peer_established
         required = () if established else self._founders.names[: self.needed]
         names, conflicts = self._founders.names, self._founders.conflicting_nodes()
-        return VotingState(names, self._get_role(), established, required, conflicts)
+        return VotingState(
+            names,
+            self._get_role(),
+            established,
+            required,
+            conflicts,
+            corrupt_records=len(self._promise.unreadable),
+        )
 
     def _get_role(self) -> VoterRole:
         if self._out.name not in self.voters:
             return "non-voter"
-        if self._promise.lost:
+        if self._promise.is_damaged:
             return "damaged"
         if self._promise.restored:
             return "restored"
@@ -174,21 +198,42 @@ class Election:
         if 0 != self._promise.origin != cluster_id != 0:
             self._save(replace(self._promise, origin=cluster_id))
 
-    def mark_disk_corrupt(self) -> None:
-        """Record that this node's disk is corrupt. The node can't vote again until it has copied a
-        master's data.
+    def mark_disk_corrupt(self, keys: KeyPositions = NO_KEYS) -> None:
+        """Record that the records of `keys` are corrupt. If the keys are unknown or too many, the
+        node can't vote again until it has copied a master's data.
         """
         self._candidacy, self.current = (0, False), False
-        if not self._promise.lost:
-            self._save(replace(self._promise, lost=True))
+        unreadable = self.unreadable_keys | keys
+        if not keys or self._promise.is_damaged or len(unreadable) > UNREADABLE_KEYS_MAX:
+            unreadable = NO_KEYS
+        promise = replace(self._promise, lost=True, unreadable=tuple(sorted(unreadable)))
+        if promise != self._promise:
+            self._save(promise)
 
-    def mark_fully_synced(self, cluster_id: int = 0) -> None:
+    def discard_unreadable_keys(self) -> None:
+        """Treat the corrupt records as if they had never been written."""
+        if self._promise.unreadable:
+            self._save(replace(self._promise, lost=False, unreadable=()))
+
+    def mark_fully_synced(self, cluster_id: int = 0, blocked: KeyPositions = NO_KEYS) -> None:
         """Record that this node has a complete copy of a master's data. `cluster_id` is the ID of the
         cluster that the data comes from.
+
+        The copy omits the keys in `blocked`. Those that this node had lost remain unreadable.
         """
         self.current = True
+        unreadable = blocked
+        if self._promise.intact and not self._promise.is_damaged:
+            unreadable = blocked & self.unreadable_keys
         cluster_id = cluster_id or self._promise.origin
-        promise = replace(self._promise, intact=True, lost=False, restored=False, origin=cluster_id)
+        promise = replace(
+            self._promise,
+            intact=True,
+            lost=bool(unreadable),
+            restored=False,
+            origin=cluster_id,
+            unreadable=tuple(sorted(unreadable)),
+        )
         if promise != self._promise:
             self._save(promise)
 
@@ -274,7 +319,9 @@ class Election:
         if self._try_conclude_election():
             return True
         origin = self._promise.origin if self._promise.served else 0
-        request = VoteRequest(term, pre_vote, self._founders.checksum, origin)
+        request = VoteRequest(
+            term, pre_vote, self._founders.checksum, origin, per_key_recovery=True
+        )
         for name in self._other_voters:
             state = self._members.state(name)
             if state is not None and state <= MemberState.DEAD:
@@ -423,6 +470,8 @@ class Election:
         while peers might still report that this disk is an older copy.
         """
         eligible = disk_verified and self.may_vote and sender in self.voters
+        if self._promise.unreadable and not body.per_key_recovery:
+            eligible = False  # The candidate would mistake the corrupt records for absent keys.
         if body.pre_vote:
             granted = eligible and body.term > self.voted_term and not master_is_recent
             self._send_vote(body, sender, granted=granted)
@@ -439,6 +488,8 @@ class Election:
         if granted and not body.pre_vote and self.voted_term != body.term:
             granted = False  # This node voted in a later term while this vote was being stored.
         vote = self._make_vote(body.term, pre_vote=body.pre_vote, granted=granted)
+        if self._promise.lost and not body.per_key_recovery:
+            vote = replace(vote, intact=False)
         self._members.send(sender, vote)
 
     def _make_vote(self, term: int, *, pre_vote: bool, granted: bool) -> Vote:
@@ -448,7 +499,7 @@ class Election:
             pre_vote,
             granted,
             promise.term,
-            intact=promise.intact and not promise.lost,
+            intact=promise.intact and not promise.is_damaged,
             served=promise.served,
             voters=self._founders.checksum,
             origin=promise.origin,

@@ -31,7 +31,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.store.operations import OpenOperations, Operation
-from cluster.store.policy import PolicyMessage
+from cluster.store.policy import NO_KEYS, KeyPositions, PolicyMessage
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster
 
@@ -166,8 +166,9 @@ class Failover(ForwardingPolicy):
         self._copy.on_heartbeat(body.seq)
         self._members.send(sender, HeartbeatAck(body.term, self._copy.durable, body.round))
 
-    def damaged(self) -> None:
+    def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""
+        del keys
         self._copy.restart_full_sync()
 
     # --- operations ---------------------------------------------------------------------------

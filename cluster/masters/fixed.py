@@ -21,7 +21,7 @@ from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.messages import Relayed
 from cluster.outbox import Outbox
 from cluster.store.operations import ClientResponse, OpenOperations, Operation
-from cluster.store.policy import PolicyMessage
+from cluster.store.policy import NO_KEYS, KeyPositions, PolicyMessage
 from cluster.store.ring import fixed_master
 from cluster.values.members import NodeId
 from cluster.values.snapshot import FollowedMaster
@@ -58,7 +58,7 @@ class SingleMaster(ForwardingPolicy):
         if isinstance(body, Relayed):
             self._relays.on_master_response(body, sender)
 
-    def damaged(self) -> None:
+    def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Do nothing, because there is no other replica to recover from."""
 
     def rule(self) -> FollowedMaster:

@@ -114,6 +114,9 @@ class ForwardingPolicy:
     def peer_lost(self, name: NodeId) -> None:
         self._relays.on_peer_lost(name)
 
+    def accept_loss(self) -> None:
+        """Do nothing, because a corrupt record never makes its key unavailable."""
+
     def voting_state(self) -> VotingState | None:
         return None
 

@@ -32,7 +32,7 @@ quorums to share a voter that remembers the first quorum. These rules preserve t
    recovery protocol of Viewstamped Replication (Liskov and Cowling 2012, 4.3). That master has
    every acknowledged write, and no later term had a master. A voter whose own process elected the
    master needs no such confirmation, because the election serves as one. A damaged disk remembers
-   its promises, so it loses only its vote.
+   its promises, so it loses only its vote, and rule 5 usually limits that to single keys.
 3. The cluster is founded at most once. A wiped disk is indistinguishable from one that was never
    used, so empty disks must be able to elect the first master but no later one. Only one fixed
    majority, the *first founders* in natural sort order, can found the cluster, and only while no
@@ -44,6 +44,11 @@ quorums to share a voter that remembers the first quorum. These rules preserve t
    majority of the disks that ever stored data are lost. Heartbeats track those disks as `enrolled`.
    If a majority of them are lost, the election also requires the operator to have started each of
    their nodes with `--restored`.
+5. A voter with corrupt records names their keys during a recovery, and counts for all other keys.
+   A key that is readable in fewer than a majority of the copies is *blocked* for the term. The
+   master rejects its requests, followers keep their own records of it, and a new disk counts it as
+   corrupt. When another voter appears, the master steps down, so that the next recovery reads that
+   voter too. Only an operator can choose to continue with the remaining copies.
 
 Two kinds of failure are outside this guarantee. The protocol detects them if a reachable node has
 the evidence.
@@ -90,14 +95,23 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.store.operations import OpenOperations, Operation
-from cluster.store.policy import PolicyMessage
+from cluster.store.policy import NO_KEYS, KeyPositions, PolicyMessage
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.snapshot import FollowedMaster, VotingState
+from cluster.values.versions import scan_position
 
 _STALL_PERIODS = 5
 """Timer delay, in heartbeat intervals, above which the node assumes that it was paused itself."""
 _RECOVERY_TIMEOUTS_MAX = 20
 """Maximum duration of a recovery, as a multiple of `survey_timeout_us`."""
+_BLOCKED_TERM_TIMEOUTS_MIN = 5
+"""Minimum duration of a term that ends to recover blocked keys, as a multiple of
+`election_after_us`. The other keys are served in the meantime.
+"""
+_KEY_BLOCKED = (
+    "a record of this key is corrupt, and too few running voters have an intact record. "
+    "Start the other voters"
+)
 
 
 class Majority(ForwardingPolicy):
@@ -144,6 +158,13 @@ class Majority(ForwardingPolicy):
         self._read_index = ReadIndex()
         self._synced_voters: set[NodeId] = set()
         """Voters that have all the data with which this term started."""
+        self._blocked = NO_KEYS
+        """The keys that this node couldn't recover as master."""
+        self._recovered_from: set[NodeId] = set()
+        """The voters whose copies this term's recovery has read."""
+        self._responding_voters: set[NodeId] = set()
+        """The voters that have acknowledged a heartbeat of a term with blocked keys."""
+        self._recovered_at = 0
         self._origin = 0
         """The data origin of the current master, which may be this node."""
         self._first_round = 0
@@ -156,7 +177,7 @@ class Majority(ForwardingPolicy):
         # input that read it. The following work therefore waits until the next input.
         self._absent: list[Operation] = []
         """Operations on keys that were not found."""
-        self._pages: list[tuple[NodeId, CopyPage]] = []
+        self._pages: list[tuple[NodeId, CopyRequest, CopyPage]] = []
         """Pages of this node's data that are waiting to be sent to peers."""
         self._merging = False
         """Whether this node's copy is about to be merged with those of a majority."""
@@ -190,7 +211,7 @@ class Majority(ForwardingPolicy):
 
     def voting_state(self) -> VotingState:
         """Return this node's role in elections."""
-        return self._election.voting_state()
+        return replace(self._election.voting_state(), blocked_keys=len(self._blocked))
 
     # --- timers -------------------------------------------------------------------------------
 
@@ -224,7 +245,7 @@ class Majority(ForwardingPolicy):
         """
         copy, election = self._copy, self._election
         if copy.durable and (self._master_confirmed or election.may_ack_master(copy.master)):
-            election.mark_fully_synced(self._origin)
+            election.mark_fully_synced(self._origin, copy.blocked)
 
     def _may_respond_to(self, peer: NodeId, *, is_election: bool) -> bool:
         """Return whether this node may respond to `peer` yet.
@@ -271,9 +292,18 @@ class Majority(ForwardingPolicy):
             self._step_down(
                 f"only {responding} of {len(self._election.voters)} voters are responding"
             )
+        elif self._might_recover_blocked_keys():
+            self._step_down("another voter might have intact copies of corrupt records")
         else:
             self._start_serving_if_ready()
             self._writes.send_heartbeat()
+
+    def _might_recover_blocked_keys(self) -> bool:
+        """Return whether a new election would read a voter that this term's recovery lacked."""
+        term_min_us = _BLOCKED_TERM_TIMEOUTS_MIN * self._config.election_after_us
+        if not self._blocked or self._out.now - self._recovered_at < term_min_us:
+            return False
+        return any(map(self._members.is_alive, self._responding_voters - self._recovered_from))
 
     # --- becoming master and stepping down ------------------------------------------------------
 
@@ -297,6 +327,7 @@ class Majority(ForwardingPolicy):
             needed,
             count_own_replica=election.is_own_vote_valid,
             wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
+            own_unreadable=election.unreadable_keys,
         )
         self._recovery = recovery
         for voter in self._election.nodes_that_voted_for_us():
@@ -317,6 +348,9 @@ class Majority(ForwardingPolicy):
             return
         term = self._election.voted_term
         writes, seq = recovery.recovered_records()
+        self._blocked = recovery.blocked_keys()
+        self._recovered_from, self._responding_voters = recovery.voters_read(), set()
+        self._recovered_at = self._out.now
         others = self._election.voters - {self._out.name}
         self._read_index.start_term(others, self._election.needed, self._out.now)
         self._synced_voters = set()
@@ -328,7 +362,7 @@ class Majority(ForwardingPolicy):
             if error:
                 self._step_down(f"cannot write the recovered data to disk: {error}")
                 return
-            self._election.mark_fully_synced(self._origin)
+            self._election.mark_fully_synced(self._origin, self._blocked)
             self._synced_voters.add(self._out.name)
             self._writes.send_heartbeat()
             self._start_serving_if_ready()
@@ -353,6 +387,7 @@ class Majority(ForwardingPolicy):
         """Step down as master. The outcome of writes in progress is unknown."""
         served, self._serves = self._serves, False
         self._elected, self._recovery, self._merging = False, None, False
+        self._blocked = NO_KEYS
         self._writes.end_term()
         if served:
             self._out.emit(TermEnded(self._writes.term, reason))
@@ -374,15 +409,23 @@ class Majority(ForwardingPolicy):
             self._step_down(f"term {term} has started")
         self._election.record_vote(term, master)
 
-    def damaged(self) -> None:
+    def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Recover from disk corruption. A master steps down, and a follower copies the master's
         data again.
         """
-        self._election.mark_disk_corrupt()
-        self._pages.clear()
+        self._election.mark_disk_corrupt(keys)
+        if self._elected or not self._election.may_vote:
+            self._pages.clear()
         if self._elected:
             self._step_down("its disk is damaged")
         self._copy.restart_full_sync()
+
+    def accept_loss(self) -> None:
+        """Let the next recovery use the remaining copies of the blocked keys."""
+        if self._blocked or (self._copy.durable and self._copy.blocked):
+            self._election.discard_unreadable_keys()
+        if self._blocked:
+            self._step_down("an operator accepted the loss of corrupt records")
 
     # --- operations ---------------------------------------------------------------------------
 
@@ -394,6 +437,8 @@ class Majority(ForwardingPolicy):
             self._relays.refuse(op, "no master", reason)
         elif not self._serves:
             self._relays.forward_to_master(op, self._master)
+        elif self._blocked and (op.partition, scan_position(op.request.key)) in self._blocked:
+            self._relays.refuse(op, "no quorum", _KEY_BLOCKED)
         elif self._writes.has_record(op.partition, op.request.key):
             self._execute(op)
         else:
@@ -417,8 +462,12 @@ class Majority(ForwardingPolicy):
         work.
         """
         pages, self._pages = self._pages, []
-        for requester, page in pages:
-            if requester in self._members.claims:
+        for requester, request, page in pages:
+            if not self._elected:
+                page = _with_unreadable(page, self._election.unreadable_keys)
+            # A node of an earlier release would mistake unreadable keys for absent ones.
+            is_understood = request.per_key_recovery or not page.unreadable
+            if is_understood and requester in self._members.claims:
                 self._members.send(requester, page)
         absent, self._absent = self._absent, []
         for op in absent:
@@ -600,6 +649,8 @@ class Majority(ForwardingPolicy):
             return
         match body:
             case HeartbeatAck():
+                if self._blocked:
+                    self._responding_voters.add(sender)
                 self._read_index.record_ack(sender, body.round, self._out.now)
                 self._writes.on_persisted_through(sender, body.seq)
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
@@ -645,5 +696,12 @@ class Majority(ForwardingPolicy):
             seq = self._writes.seq if is_master else 0
             page = read_sync_page(self._out.config, self._records, body, seq)
             if page is not None and (is_master or self._election.may_vote):
-                self._pages.append((sender, page))
+                unreadable = self._blocked if is_master else self._election.unreadable_keys
+                self._pages.append((sender, body, _with_unreadable(page, unreadable)))
                 self._out.set_timer(("policy", "read"), self._out.now)
+
+
+def _with_unreadable(page: CopyPage, keys: KeyPositions) -> CopyPage:
+    """Return a page that also lists as unreadable those of `keys` that are in its partition."""
+    positions = {position for partition, position in keys if partition == page.partition}
+    return replace(page, unreadable=tuple(sorted(positions.union(page.unreadable))))

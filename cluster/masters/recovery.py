@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from cluster.effects import PutRecord, Records
-from cluster.masters.copying import FullSyncReader, PartitionRecords, scan_partition
+from cluster.masters.copying import FullSyncReader, PartitionRecords, scan_partition, without_keys
 from cluster.masters.replication import LastWriteSeq, WriteStamp, with_write_stamp, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     CopyPage,
 )
 from cluster.outbox import Outbox
+from cluster.store.policy import NO_KEYS, KeyPositions
 from cluster.values.members import MemberState, NodeId
 from cluster.values.versions import EMPTY, Record, with_receipts
 
@@ -25,6 +26,9 @@ class Recovery:
     writes it again in the new term (phase 2 of Paxos, Lamport 2001, section 2.2). The master serves
     once a majority has all of these writes. Recovery keeps every copy in memory, so its cost grows
     with the size of the store.
+
+    A copy with a corrupt record doesn't count for that key. If too few copies remain, the key is
+    *blocked*, and the recovery leaves it alone.
     """
 
     def __init__(
@@ -37,6 +41,7 @@ class Recovery:
         *,
         count_own_replica: bool,
         wait_for_all: bool = False,
+        own_unreadable: KeyPositions = NO_KEYS,
     ) -> None:
         self._out = out
         self._members = members
@@ -52,6 +57,7 @@ class Recovery:
         """
         self._wait_for_all = wait_for_all
         """Whether to wait for every voter that was queried and is still reachable."""
+        self._own_unreadable = own_unreadable
         self._readers: dict[NodeId, FullSyncReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionRecords]] = {}
         self._own: list[PartitionRecords] = []
@@ -85,9 +91,26 @@ class Recovery:
         done = sum(reader.is_done for reader in self._readers.values())
         if done + self._own_counts < self._needed:
             return False
-        return not self._wait_for_all or all(
+        if not self._wait_for_all and not self.blocked_keys():
+            return True
+        return all(
             reader.is_done or name not in self._members.peers(MemberState.SUSPECT)
             for name, reader in self._readers.items()
+        )
+
+    def voters_read(self) -> set[NodeId]:
+        """Return the other voters whose copies have been read completely."""
+        return {name for name, reader in self._readers.items() if reader.is_done}
+
+    def blocked_keys(self) -> KeyPositions:
+        """Return the keys that are readable in too few copies to determine their latest write."""
+        copies = [reader.unreadable for reader in self._readers.values() if reader.is_done]
+        if self._own_counts:
+            copies.append(self._own_unreadable)
+        return frozenset(
+            key
+            for key in NO_KEYS.union(*copies)
+            if sum(key not in unreadable for unreadable in copies) < self._needed
         )
 
     def read_local_records(self) -> None:
@@ -108,9 +131,11 @@ class Recovery:
         """
         copies = [self._copies[n] for n, reader in self._readers.items() if reader.is_done]
         writes: list[PutRecord] = []
+        blocked = self.blocked_keys()
         seq = 1
         for partition in range(self._out.config.ring.partitions):
             replicas = [self._own[partition], *(copy.get(partition, {}) for copy in copies)]
+            replicas = [without_keys(replica, partition, blocked) for replica in replicas]
             for key in sorted({key for replica in replicas for key in replica}):
                 candidates = [replica.get(key, EMPTY) for replica in replicas]
                 latest = max(candidates, key=write_stamp_of)

@@ -21,6 +21,7 @@ from cluster.membership.member_table import MemberTable
 from cluster.membership.membership import Membership
 from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
+from cluster.values.losses import Loss
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
 
 NOTICE_INTERVAL_US = 200_000
@@ -54,6 +55,8 @@ class MemberListSync:
         members.on_accused = self._send_own_member_record
         self.whole: Callable[[], bool] = lambda: False
         """Callback that returns whether this node has complete data for all of its partitions."""
+        self.losses: Callable[[], tuple[Loss, ...]] = tuple
+        """Callback that returns this node's records of partitions that started empty."""
         self._disks = members.disks
         self._disks.request_check = self._push_pull_rate_limited
         self._check_requested: dict[NodeId, int] = {}
@@ -77,7 +80,13 @@ class MemberListSync:
 
     def announce_restart(self) -> None:
         """Announce a restart to the previously known members, up to `greetings_max` of them."""
-        names = self._members.peers(MemberState.REMOVED)
+        self._push_pull_with(self._members.peers(MemberState.REMOVED))
+
+    def announce_to_live_members(self) -> None:
+        """Send a push/pull to the live members now, up to `greetings_max` of them."""
+        self._push_pull_with(self._members.peers(MemberState.ALIVE))
+
+    def _push_pull_with(self, names: tuple[NodeId, ...]) -> None:
         if len(names) > self._config.greetings_max:
             names = tuple(self._rng.sample(names, self._config.greetings_max))
         for name in names:
@@ -123,6 +132,7 @@ class MemberListSync:
             self._disks.commits,
             founders=self._members.founders.names,
             established=self._is_cluster_established(),
+            losses=self.losses(),
         )
 
     def _is_cluster_established(self) -> bool:

@@ -95,6 +95,8 @@ class Membership:
         """Callback for when the set of ring members may have changed."""
         self.on_alive: Callable[[NodeId], None] = lambda _name: None
         """Callback for when a member joins, recovers or restarts."""
+        self.on_updated: Callable[[Claim, Claim | None], None] = lambda _claim, _old: None
+        """Callback that receives the new and the previous membership record of another member."""
         self.on_removed: Callable[[], None] = lambda: None
         """Callback for when this node learns that it was removed from the ring."""
         self.on_forgotten: Callable[[], None] = lambda: None
@@ -224,7 +226,8 @@ class Membership:
             if via == "pushpull" and claim.state is MemberState.DEAD:
                 claim = replace(claim, state=MemberState.SUSPECT)
             order, known = claim.precedence_key, old.precedence_key
-            if order > known:
+            # A record that was saved before a restart can still name a replaced disk.
+            if order > known or (order == known and claim.disk > old.disk):
                 epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
                 if epoch_ok and self._may_replace_record(claim, old):
                     self._apply_update(claim, via, sender)
@@ -393,6 +396,7 @@ class Membership:
             self._out.set_timer(evict, self._out.now + self._config.evict_after_us)
         elif old is not None and old.state is MemberState.DEAD:
             self._out.cancel_timer(evict)
+        self.on_updated(claim, old)
         if old is None or old.on_ring != claim.on_ring:
             self.on_ring_changed()
         if claim.is_forcibly_removed:

@@ -15,6 +15,7 @@ node is paused is ignored, because its response may be waiting unread.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 
 from msgspec import Struct, field
@@ -67,6 +68,8 @@ class Prober:
         self._out = out
         self._config = config
         self._members = members
+        self.filled_ring: Callable[[], str] = str
+        """Callback that returns the value of `Ack.filled_ring`."""
         self._health = members.health
         self._rng = rng
         self._round: list[NodeId] = []
@@ -156,7 +159,7 @@ class Prober:
         """Acknowledge a ping, unless it is meant for a node that previously had this address."""
         if ping.target == self._members.me:
             self._members.record_disk_commit_count(sender, ping.commits)
-            ack = Ack(ping.number, ping.target, self._members.disks.commits)
+            ack = Ack(ping.number, ping.target, self._members.disks.commits, self.filled_ring())
             self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:

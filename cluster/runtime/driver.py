@@ -382,7 +382,8 @@ class Driver:
         self.handle_inputs(PersistRefused(write_seq, reason, disk.is_full, disk.last_error_cause))
 
     def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
-        self.handle_inputs(CorruptionFound(kind, partition, count))
+        positions = self._store.last_corrupt_positions() if kind == "record" else ()
+        self.handle_inputs(CorruptionFound(kind, partition, count, positions))
 
     def arrived(self, packets: list[PacketReceived]) -> None:
         self.handle_inputs(*packets)

@@ -101,6 +101,8 @@ class Disk:
         self._corrupt: set[tuple[int, bytes]] = set()
         self.found: list[int] = []
         """Partitions in which a corrupt record was read. The simulator reports them to the node."""
+        self.found_positions: list[bytes] = []
+        """The scan position of each record in `found`."""
         self._reported: set[tuple[int, bytes]] = set()
 
     # --- crashes and faults --------------------------------------------------------------------
@@ -109,6 +111,7 @@ class Disk:
         self._queued, self._committing = [], []
         self._visible = self.durable.copy()
         self.found.clear()
+        self.found_positions.clear()
         self._reported.clear()
 
     def simulate_crash(self, *, commit_completes: bool) -> None:
@@ -230,6 +233,7 @@ class Disk:
         if damaged and (partition, key) not in self._reported:
             self._reported.add((partition, key))
             self.found.append(partition)
+            self.found_positions.append(position(key))
         return damaged
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:

@@ -547,7 +547,8 @@ class World:
                 self._apply_effect(host, effect)
         corrupt_partitions = host.disk.found
         while corrupt_partitions:
-            self._deliver_input(host, CorruptionFound("record", corrupt_partitions.pop(), 1))
+            partition, position = corrupt_partitions.pop(), host.disk.found_positions.pop()
+            self._deliver_input(host, CorruptionFound("record", partition, 1, (position,)))
 
     def _notify_packet_watchers(self, host: Host, event: Input) -> None:
         if isinstance(event, PacketReceived):

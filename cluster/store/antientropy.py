@@ -147,6 +147,17 @@ class AntiEntropy:
             if shared
         )
 
+    def owner_has_data(self, partition: int, owner: NodeId, since: TimeUs) -> bool:
+        """Return whether an owner is known to have this node's data for a partition. A comparison
+        from before the time `since` doesn't count.
+        """
+        if not self._owns(partition):
+            return self._misplaced.has_nothing_for(partition, owner)
+        if owner == self._out.name:
+            return partition not in self.receiving
+        comparison = self._comparisons.get(owner)
+        return comparison is not None and comparison.is_in_sync and comparison.at >= since
+
     def _owns(self, partition: int) -> bool:
         ring = self._placement.ring
         return partition < ring.partitions and self._out.name in ring.owners[partition]

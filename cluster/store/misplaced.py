@@ -111,6 +111,10 @@ class MisplacedCopies:
         """
         self._last_compared[owner] = partition
 
+    def has_nothing_for(self, partition: int, owner: NodeId) -> bool:
+        """Return whether this node stores no data of a partition that `owner` might lack."""
+        return not self._records.keys(partition) or self._owner_has_data(partition, owner)
+
     def _owner_has_data(self, partition: int, owner: NodeId) -> bool:
         if partition in self._dropping:
             return True

@@ -8,7 +8,7 @@ membership, storage, networking and clients, so a comparison between them measur
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Final, Protocol
 
 from cluster.inputs import TimerKey
 from cluster.messages import (
@@ -25,6 +25,10 @@ from cluster.messages import (
 from cluster.store.operations import Operation
 from cluster.values.members import NodeId
 from cluster.values.snapshot import NO_MASTER, FollowedMaster, VotingState
+
+KeyPositions = frozenset[tuple[int, bytes]]
+"""Keys as (partition, scan position), which identifies a key even if its record is unreadable."""
+NO_KEYS: Final[KeyPositions] = frozenset()
 
 PolicyMessage = (
     Relayed
@@ -82,8 +86,14 @@ class Policy(Protocol):
         """Handle a message from another node's policy."""
         ...
 
-    def damaged(self) -> None:
-        """Handle the discovery of a corrupt record on this node's disk."""
+    def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
+        """Handle the discovery of corrupt records on this node's disk. `keys` is empty if the
+        affected keys are unknown.
+        """
+        ...
+
+    def accept_loss(self) -> None:
+        """Serve the remaining copies of the keys that corrupt records have made unavailable."""
         ...
 
     def rule(self) -> FollowedMaster:
@@ -128,8 +138,11 @@ class Masterless:
         another architecture sends such messages.
         """
 
-    def damaged(self) -> None:
+    def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Do nothing, because anti-entropy repairs corrupt records."""
+
+    def accept_loss(self) -> None:
+        """Do nothing, because a corrupt record never makes its key unavailable."""
 
     def rule(self) -> FollowedMaster:
         return NO_MASTER

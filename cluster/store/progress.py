@@ -11,6 +11,7 @@ from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.store.placement import Placement
 from cluster.store.ring import Ring
+from cluster.values.losses import DiskId, DiskIds
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import TransferRow, TransferState
 
@@ -93,6 +94,10 @@ class PartitionTransfer(Struct):
     """Number of consecutive attempts that were blocked by the condition in `waiting_on`."""
     retry_at: int = 0
     """Earliest time of the next attempt, in microseconds."""
+    holders: dict[NodeId, DiskIds] = field(default_factory=dict[NodeId, DiskIds])
+    """The disks that might have the partition's data, according to each source."""
+    fetched_disks: set[DiskId] = field(default_factory=set[DiskId])
+    """The disks that have sent all of their data for the partition."""
 
     @property
     def current_progress(self) -> SourceProgress:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from cluster.config import DataConfig
 from cluster.effects import Records
+from cluster.membership.holders import PartitionHolders
 from cluster.membership.membership import Membership
 from cluster.messages import Fetch, FetchPage
 from cluster.outbox import Outbox
 from cluster.store.placement import Placement
 from cluster.store.ring import Ring
+from cluster.values.losses import Loss
 from cluster.values.members import NodeId
 from cluster.values.versions import Record
 
@@ -47,6 +51,9 @@ class TransferSource:
         """For each partition that was complete when this node lost it, the nodes that have owned it
         ever since.
         """
+        self.holders = PartitionHolders(members)
+        self.losses_of: Callable[[int], tuple[Loss, ...]] = lambda _partition: ()
+        """Callback that returns the records of times when a partition started empty."""
 
     def restore_complete_partitions(self, partitions: tuple[int, ...]) -> None:
         """Restore the set of complete partitions that was saved before a restart."""
@@ -76,6 +83,19 @@ class TransferSource:
         """
         self._successors.pop(partition, None)
 
+    def on_disk_replaced(self, name: NodeId) -> None:
+        """Stop treating a member as a successor. It has lost the writes that it received after this
+        node gave up the partitions.
+        """
+        for successors in self._successors.values():
+            successors.discard(name)
+
+    def on_requester_seen(self, name: NodeId, epoch: int) -> None:
+        """Assume that a requester has a new disk if gossip hasn't described its process yet."""
+        claim = self._members.claims.get(name)
+        if claim is not None and claim.epoch < epoch:
+            self.on_disk_replaced(name)
+
     def has_full_partition_for(self, partition: int, requester: NodeId) -> bool:
         """Return whether this node has all of the data that `requester` needs for a partition."""
         return partition in self.complete or requester in self._successors.get(partition, ())
@@ -101,5 +121,16 @@ class TransferSource:
             if rows and (fetch.after or len(rows) < total):
                 last = not self._records.scan(partition, rows[-1][0], 1)
         records = tuple((key, record.versions) for key, record in rows)
-        page = FetchPage(fetch.number, partition, records, last, is_complete, refused, total)
+        page = FetchPage(
+            fetch.number,
+            partition,
+            records,
+            last,
+            is_complete,
+            refused,
+            total,
+            disk=self._members.own_claim.disk,
+            holders=() if is_complete or refused else self.holders.of(partition),
+            losses=self.losses_of(partition),
+        )
         self._members.send(requester, page)

@@ -6,7 +6,8 @@ replicas, because these overlap every write quorum of the previous ring. The `se
 which replicas are complete. The new owner queries the other owners first, and then every other live
 member. There might not be enough complete replicas, for example in a new cluster, or when two of
 three owners are replaced at once under different membership views. In that case, the transfer
-finishes when it has merged from every other owner and every live member.
+finishes when it has merged from every other owner and every live member. The `losses` module
+decides whether such a partition has lost its data.
 
 At most `transfers_parallel` transfers run at a time, limited to `transfer_bytes_per_s`. A blocked
 transfer reports what it is waiting for. If a source fails, the transfer starts on another source,
@@ -37,15 +38,18 @@ from cluster.facts import (
     TransferWaited,
 )
 from cluster.inputs import RequestId, TransferCommand
+from cluster.membership.holders import SavedHolders
 from cluster.membership.membership import Membership
 from cluster.messages import Fetch, FetchPage, Refusal
 from cluster.outbox import Outbox
+from cluster.store.losses import Losses
 from cluster.store.placement import Placement
 from cluster.store.progress import PartitionTransfer, SourceProgress, SourceSelector, StoredTransfer
 from cluster.store.replica import Replica
 from cluster.store.ring import Ring
 from cluster.store.sender import TransferSource
-from cluster.values.members import NOBODY, NodeId
+from cluster.values.losses import Loss
+from cluster.values.members import NOBODY, Claim, NodeId
 from cluster.values.snapshot import TransferRow
 from cluster.values.versions import total_value_bytes as size_of
 
@@ -107,6 +111,9 @@ class Transfers:
         self._records = records
         self._replica = replica
         self.source = TransferSource(out, config, members, placement, records)
+        self.holders = self.source.holders
+        self.losses = Losses(out, members, placement)
+        self.source.losses_of = self.losses.of
         self._transfers: dict[int, PartitionTransfer] = {}
         self._cancelled: set[int] = set()
         self._stored: set[int] = set()
@@ -138,6 +145,12 @@ class Transfers:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
         self.reconcile_with_ring(after_restart=True)
 
+    def restore_history(self, holders: SavedHolders, losses: tuple[Loss, ...]) -> None:
+        """Restore the holders and the losses that were saved before a restart."""
+        self.holders.restore(holders)
+        self.holders.set_owners(self._placement.ring.owners)
+        self.losses.merge(losses)
+
     def _load_progress(self, partition: int) -> StoredTransfer | None:
         """Load a partition's saved transfer state. Return None if there is none, or if it is for
         another ring.
@@ -155,6 +168,7 @@ class Transfers:
         """
         self._alone = self._placement.is_only_member()
         self.source.mark_all_incomplete()
+        self.holders.clear()
         for partition in list(self._transfers):
             self._remove_transfer(partition)
         self.reconcile_with_ring()
@@ -163,13 +177,19 @@ class Transfers:
         """Start the transfers of a joining node whose ring is the same with the other members."""
         if self._alone and not self._placement.is_only_member():
             self._alone = False
+            self.holders.set_owners(self._placement.ring.owners)
             self.run_pending()
 
     def on_ring_changed(self, old: Ring, new: Ring) -> None:
         """Start transfers for the partitions that this node has gained in a ring change."""
+        if self._alone and len(new.members) == 2 and self._out.name in new.members:
+            # No third node knows that the other member has owned everything until now.
+            other = tuple(name for name in new.members if name != self._out.name)
+            self.holders.set_owners((other,) * new.partitions)
         self._alone = False
         self.source.on_ring_changed(old, new)
         self._selector.on_ring_changed(new)
+        self.holders.set_owners(new.owners)
         for transfer in list(self._transfers.values()):
             self._stop_fetching_from_source(transfer)
             transfer.retry_at = transfer.waited = 0
@@ -219,7 +239,32 @@ class Transfers:
         """Return whether this node has received all of its partitions from enough complete
         replicas.
         """
-        return not (self.receiving or self.unproven)
+        return not (self.receiving or self.unproven or self.losses.awaits_data_of(self._out.name))
+
+    def filled_ring(self) -> str:
+        """Return the digest of the ring, or an empty string while a partition is incomplete."""
+        return "" if self.receiving else self._placement.ring.digest
+
+    def on_peer_filled(self, name: NodeId, epoch: int, digest: str) -> None:
+        """Handle a member's report that it has finished its transfers for the ring `digest`."""
+        claim = self._members.claims.get(name)
+        if digest != self._placement.ring.digest or claim is None or claim.epoch != epoch:
+            return
+        self.holders.mark_filled(name)
+        if not self.receiving:
+            self.holders.mark_filled(self._out.name)
+
+    def on_member_updated(self, claim: Claim, old: Claim | None) -> None:
+        """Update the holders of partitions after a change to a member's state or disk."""
+        self.holders.on_member_updated(claim)
+        if old is None or claim.disk <= (old.disk or old.epoch):
+            return
+        self.source.on_disk_replaced(claim.name)
+        ring = self._placement.ring
+        if self._out.config.architecture.kind == "single" and claim.name in ring.members:
+            # The only replica starts empty without a transfer.
+            for partition in range(ring.partitions):
+                self.losses.record_empty_start(partition, {(old.name, old.disk)})
 
     def status_rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._selector.count_sources_needed()
@@ -396,6 +441,10 @@ class Transfers:
         if sender not in transfer.incomplete_sources or page.complete:
             transfer.waiting_on = ""
             transfer.waited = 0
+        self.losses.merge(page.losses)
+        transfer.holders[sender] = page.holders
+        if page.last and (claim := self._members.claims.get(sender)):
+            transfer.fetched_disks.add((sender, page.disk or claim.disk))
         old_progress = transfer.current_progress
         size = 0
         for key, versions in page.records:
@@ -505,10 +554,19 @@ class Transfers:
         if transfer.only_drainers:
             return
         self._flag_possible_data_loss(transfer)
+        if not transfer.merged:
+            self._record_empty_start(transfer)
         self.receiving.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
         self._out.emit(PartitionFilled(transfer.partition, len(self.receiving)))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
+
+    def _record_empty_start(self, transfer: PartitionTransfer) -> None:
+        """Record which holders were unavailable to a transfer that found no complete replica."""
+        holders = set(self.holders.of(transfer.partition)).union(*transfer.holders.values())
+        own_disk = self._out.name, self._members.own_claim.disk
+        unavailable = holders - transfer.fetched_disks - {own_disk}
+        self.losses.record_empty_start(transfer.partition, unavailable)
 
     def _flag_possible_data_loss(self, transfer: PartitionTransfer) -> None:
         """Record whether a transferred partition might still be missing writes.

@@ -106,6 +106,11 @@ class Claim(Struct, frozen=True, array_like=True):
         return self.state is LEFT and self.accuser != NOBODY
 
     @property
+    def has_left_drained(self) -> bool:
+        """Whether the member left after transferring all of its data to other nodes."""
+        return self.state is LEFT and self.draining and not self.is_forcibly_removed
+
+    @property
     def precedence_key(self) -> tuple[int, int, int]:
         """The sort key that determines which of two records of a member is newer."""
         return (self.epoch, self.incarnation, self.state + self.is_forcibly_removed)

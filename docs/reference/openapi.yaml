@@ -1816,7 +1816,7 @@ components:
       properties:
         command:
           type: string
-          description: 'The command: `join`, `leave`, `drain`, `undrain`, `forget` or `transfer`.'
+          description: 'The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss` or `transfer`.'
         address:
           type: string
           description: For `join`, the gossip address of a member, as HOST:PORT.
@@ -1825,6 +1825,11 @@ components:
           items:
             type: string
           description: For `forget`, the names of the nodes to remove permanently.
+        partitions:
+          type: array
+          items:
+            type: integer
+          description: 'For `accept-loss`, the partitions whose empty start to accept (default: all).'
         partition:
           type: integer
           description: For `transfer`, the number of the partition.

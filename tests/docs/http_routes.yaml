@@ -324,9 +324,10 @@ schemas:
     causes: ["[any]", The identifiers of the facts that caused this fact.]
     basis: [string, "The source of the fact, which is `reported` if the node reported it directly."]
   Command:
-    command: [string, "The command: `join`, `leave`, `drain`, `undrain`, `forget` or `transfer`."]
+    command: [string, "The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss` or `transfer`."]
     address: ["string?", "For `join`, the gossip address of a member, as HOST:PORT."]
     nodes: ["[string]?", "For `forget`, the names of the nodes to remove permanently."]
+    partitions: ["[integer]?", "For `accept-loss`, the partitions whose empty start to accept (default: all)."]
     partition: ["integer?", "For `transfer`, the number of the partition."]
     do: ["string?", "For `transfer`, either `cancel` or `resume`."]
   Fault:

@@ -53,7 +53,7 @@ from cluster.runtime.storage.layout import (
     strip_checksum,
 )
 from cluster.values.members import NodeId
-from cluster.values.versions import EMPTY, Record, merkle_leaf_range
+from cluster.values.versions import EMPTY, POSITION_BYTES, Record, merkle_leaf_range
 
 CACHE_RECORDS_MAX: Final = 16_384
 """Maximum number of records in the cache. The cache is cleared when it is full."""
@@ -153,6 +153,7 @@ class Store:
         """Bytes of keys and values that were committed since the caller last reset this counter."""
         self._corrupt_keys: set[bytes] = set()
         """Database keys of corrupt rows. Each is reported only once until it is rewritten."""
+        self._last_corrupt_keys: list[bytes] = []
         self._work: SimpleQueue[WriteBatch | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._commit_forever, name="commit", daemon=True)
 
@@ -499,7 +500,18 @@ class Store:
         new_keys = [db_key for db_key in db_keys if db_key not in self._corrupt_keys]
         if new_keys and len(self._corrupt_keys) < CORRUPT_KEYS_MAX:
             self._corrupt_keys.update(new_keys)
+            self._last_corrupt_keys = new_keys
             self._on_corruption("record", partition, len(new_keys))
+
+    def last_corrupt_positions(self) -> tuple[bytes, ...]:
+        """Return the scan positions of the records in the latest report of corruption. The result
+        is empty if the damage might extend to other records.
+        """
+        positions = tuple(db_key[2:] for db_key in self._last_corrupt_keys)
+        is_page_corrupt = any(len(position) != POSITION_BYTES for position in positions)
+        if is_page_corrupt or len(self._corrupt_keys) >= CORRUPT_KEYS_MAX:
+            return ()
+        return positions
 
     def keys(self, partition: int) -> int:
         return self._counts.get(partition, 0)

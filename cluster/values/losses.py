@@ -1,0 +1,60 @@
+"""The record of a partition that started empty, as nodes store and exchange it."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+from msgspec.structs import replace
+
+from cluster.values.members import Count, Name
+
+LOSSES_MAX: Final = 65_536
+"""Maximum number of loss records in a message or on a node."""
+
+DiskId = tuple[Name, Count]
+"""One data directory: the name of its node and its `Claim.disk`."""
+DiskIds = Annotated[tuple[DiskId, ...], Meta(max_length=65_536)]
+
+
+class Loss(Struct, frozen=True, array_like=True):
+    """The record that a partition started empty because none of its replicas was available."""
+
+    partition: Annotated[int, Meta(ge=0, le=65_535)]
+    holders: DiskIds
+    """The unavailable disks that might have the partition's data, sorted."""
+    serial: Count
+    """A number that grows each time that the partition loses the same holders."""
+    needed: Count
+    """Number of holders that must return their data."""
+    returned: DiskIds = ()
+    """The holders whose data has reached the partition's owners, sorted."""
+    accepted: bool = False
+    """Whether an operator has accepted the loss."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the data is still missing, and no operator has accepted that."""
+        return not self.accepted and len(self.returned) < self.needed
+
+    @property
+    def outstanding(self) -> list[DiskId]:
+        """The holders that haven't returned their data."""
+        return [disk for disk in self.holders if disk not in self.returned]
+
+
+LossRecords = Annotated[tuple[Loss, ...], Meta(max_length=LOSSES_MAX)]
+
+
+def merge_losses(first: Loss, second: Loss) -> Loss:
+    """Merge two records of the same partition and holders. The merge is commutative, associative
+    and idempotent.
+    """
+    if first.serial != second.serial:
+        return max(first, second, key=lambda loss: loss.serial)
+    return replace(
+        first,
+        needed=max(first.needed, second.needed),
+        returned=tuple(sorted({*first.returned, *second.returned})),
+        accepted=first.accepted or second.accepted,
+    )

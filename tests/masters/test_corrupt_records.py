@@ -1,0 +1,117 @@
+"""Tests of corrupt records in a `majority` cluster."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.inputs import AcceptLossCommand, CorruptionFound
+from cluster.messages import CopyPage, CopyRequest, Vote, VoteRequest
+from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
+from tests.masters.three_voters import THREE, ThreeVoters
+
+OTHER_KEYS = [f"other{number}" for number in range(12)]
+PARTITION = partition_of(b"k", 4)
+BLOCKED = "!no quorum"
+
+
+def corrupt(cluster: ThreeVoters, name: str) -> None:
+    assert cluster.world.host(name).disk.try_corrupt_record(PARTITION, b"k")
+
+
+def with_blocked_key(seed: int = 1) -> ThreeVoters:
+    """Return a cluster in which only n1, which is down, has an intact record of the last write."""
+    cluster = ThreeVoters(*THREE, seed=seed)
+    for key in ("k", *OTHER_KEYS):
+        assert cluster.put("n1", key, "old") == "ok"
+    cluster.world.kill("n3")
+    assert cluster.put("n1", "k", "new") == "ok"
+    corrupt(cluster, "n2")
+    cluster.world.kill("n1")
+    cluster.start("n3")
+    assert cluster.serves("k", BLOCKED)
+    return cluster
+
+
+@pytest.mark.parametrize("name", ["n1", "n3"])
+def test_corrupt_record_is_repaired_without_a_request(name: str) -> None:
+    cluster = ThreeVoters()
+    config = cluster.world.config
+    repair = replace(config.repair, rebuild_period_us=2 * SECOND)
+    cluster.world.config = replace(config, repair=repair)
+    for voter in THREE:
+        cluster.start(voter)
+    cluster.wait(3)
+    assert cluster.put("n1", "k", "v") == "ok"
+    cluster.wait(0.1)
+    corrupt(cluster, name)
+    cluster.wait(6)
+    assert b"k" in cluster.copies(name)
+    assert not cluster.voting(name).corrupt_records
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_corrupt_record_blocks_only_its_key_until_another_voter_returns(seed: int) -> None:
+    cluster = with_blocked_key(seed)
+    (master,) = cluster.masters()
+    assert cluster.voting(master).blocked_keys == 1
+    assert cluster.put(master, "k", "newer") == "no quorum"
+    for key in OTHER_KEYS:
+        assert cluster.get(master, key) == "old"
+        assert cluster.put(master, key, "new") == "ok"
+    cluster.start("n1")
+    cluster.wait(10)
+    assert cluster.serves("k", "new")
+    assert cluster.copies("n1") == cluster.copies("n2") == cluster.copies("n3")
+
+
+def test_key_stays_blocked_after_restarts() -> None:
+    cluster = with_blocked_key()
+    for name in ("n2", "n3"):
+        cluster.world.kill(name)
+        cluster.start(name)
+    assert cluster.serves("k", BLOCKED)
+
+
+def test_new_disk_does_not_vouch_for_a_blocked_key() -> None:
+    cluster = with_blocked_key()
+    cluster.replace_disk("n1")
+    cluster.start("n1")
+    cluster.wait(10)
+    term = cluster.rule("n3").term
+    cluster.wait(10)
+    assert cluster.rule("n3").term == term
+    cluster.world.kill("n2")
+    assert cluster.serves("k", BLOCKED)
+
+
+def test_operator_can_accept_the_remaining_copy() -> None:
+    cluster = with_blocked_key()
+    for name in sorted(("n2", "n3"), key=lambda name: cluster.rule(name).leads):
+        cluster.ask(name, AcceptLossCommand())
+    assert cluster.serves("k", "old")
+
+
+def test_damage_to_unknown_keys_still_costs_the_vote() -> None:
+    cluster = ThreeVoters(*THREE)
+    cluster.world.kill("n1")
+    cluster.world._deliver_input(cluster.world.host("n2"), CorruptionFound("record", 0, 1))
+    assert cluster.stays_without_master()
+
+
+def test_earlier_release_gets_no_page_or_vote_that_hides_a_corrupt_record() -> None:
+    cluster = with_blocked_key()
+    cluster.wait(1)
+    (master,) = cluster.masters()
+    (follower,) = {NodeId("n2"), NodeId("n3")} - {master}
+    term = cluster.rule(master).term
+    received: list[object] = []
+    cluster.world.packet_watchers.append(lambda _host, packet: received.append(packet.body))
+    cluster.world.send_as(follower, master, CopyRequest(1, term, PARTITION, b""))
+    cluster.wait(0.1)
+    cluster.world.send_as("n3", "n2", VoteRequest(term + 1, pre_vote=False))
+    cluster.wait(0.1)
+    assert not any(isinstance(body, CopyPage) for body in received)
+    assert [body.granted for body in received if isinstance(body, Vote)] == [False]
