@@ -28,6 +28,7 @@ from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
 from tui.status.state.masters import architecture_of
 from tui.status.stories.sequence import sequence_diagram_of
+from tui.status.stories.story_playback import earlier_period_label
 from tui.status.stories.story_text import trace_title
 
 STAGES_ROWS: Final = 5
@@ -95,7 +96,9 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     if story is None or story.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
         return frame
-    subtitle = "slowed down" if scene.motion else ""
+    subtitle = earlier_period_label(story, scene.view, scene.now)
+    if not subtitle and scene.motion:
+        subtitle = "slowed down"
     inner = paint_panel(
         frame, box, "Messages", subtitle=subtitle, status=[trace_title(story)], status_role="accent"
     )

@@ -227,8 +227,8 @@ def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraf
     if payload.unreadable < 0 or (payload.unreadable, payload.audited) == known:
         return None
     if payload.unreadable:
-        missing = f"{payload.unreadable:,} of {payload.audited:,} sampled writes"
-        return Phrase(f"The audit couldn't read {missing}", "bad")
+        missing = counted(payload.unreadable, "write is", "writes are")
+        return Phrase(f"{missing} unreadable, of {payload.audited:,} in the audit", "bad")
     return Phrase(f"The audit read back all {payload.audited:,} sampled writes", "good")
 
 
@@ -455,7 +455,7 @@ def describe_term_rejection(payload: TermRefused, *_: object) -> Phrase:
 def describe_discarded_writes(payload: WritesDiscarded, *_: object) -> Phrase:
     writes = counted(payload.count, "write")
     return Phrase(
-        f"discarded {writes} that it accepted as master, to follow {payload.master}", "bad"
+        f"discarded {writes}, which it had accepted as master, to follow {payload.master}", "bad"
     )
 
 

@@ -26,7 +26,7 @@ STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
         "A sloppy quorum counts fallback nodes, so two quorums needn't share a node.",
     ),
     "rings-differ": (
-        "the nodes use different rings",
+        "the write used a different ring",
         "The read and the write used different rings, so each had a quorum of different replicas.",
     ),
     "small-quorums": (

@@ -14,6 +14,7 @@ _FAMILY: Final[dict[str, MessageFamily]] = {
     "ping": "probe",
     "ack": "probe",
     "pingreq": "probe",
+    "nack": "probe",
     "gossip": "gossip",
     "pushpull": "gossip",
     "hello": "gossip",
@@ -47,12 +48,14 @@ def message_family_of(kind: str) -> MessageFamily:
 
 
 def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list[MessageFamilyRate]:
-    """Return the messages per second of each family, from the latest reports of the connected
+    """Return the messages per second of each family, from the latest reports of the running
     nodes.
     """
     totals = dict.fromkeys(FAMILIES, 0.0)
     for node in view.nodes.values():
         if not node.samples or not node.connected:
+            continue
+        if node.process in ("gone", "paused") or node.departed:
             continue
         latest = node.samples[-1].at
         recent = [sample for sample in node.samples[-8:] if latest - sample.at < span_us]

@@ -29,17 +29,19 @@ To use a new kind of fact in incidents:
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple, cast
+from typing import Final, NamedTuple, cast, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import (
     OBSERVED_KINDS,
+    ElectionPayload,
     ObservedCluster,
     ObservedNode,
     ObservedPayload,
     PeerStatus,
+    apply_election_fact,
     apply_fact_to_cluster,
 )
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone, SplitSides
@@ -70,7 +72,7 @@ from cluster.facts import (
 from cluster.values.members import SUSPECT, MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
-LOGGED_KINDS: Final = OBSERVED_KINDS | {SiblingsKept, NameWon}
+LOGGED_KINDS: Final = OBSERVED_KINDS | {SiblingsKept, NameWon, *get_args(ElectionPayload)}
 """The payload types that can change the log."""
 INJECTED: Final = ("kill", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
@@ -130,9 +132,12 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     payload = fact.payload
     if isinstance(payload, SiblingsKept | NameWon):
         return replace(log, incidents=tuple(with_merge_conflict(i, payload) for i in log.incidents))
-    if type(payload) not in OBSERVED_KINDS:
+    if type(payload) in OBSERVED_KINDS:
+        cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
+    elif isinstance(payload, ElectionPayload) and log.lives.node(fact.node).elected is not None:
+        cluster = apply_election_fact(log.lives, fact, payload)
+    else:
         return log
-    cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
     incidents = log.incidents
     if type(payload) in _OPENING:
         incidents = _open_new_incidents(incidents, cluster, fact)
@@ -462,15 +467,29 @@ def _reopen_for_rejoined_members(
             continue
         if any(i.is_failure_of(old.subject) for i in incidents[index + 1 :]):
             continue
-        restarted = cluster.node(old.subject).epoch > old.epoch
-        opinions = cluster.status_by_observer(old.subject).values()
-        if restarted or any(o.state is MemberState.ALIVE and o.since > old.began for o in opinions):
+        if _has_come_back(old, cluster):
             stages = tuple(
                 IncidentStage("one view") if s.name == "one view" else s for s in old.stages
             )
             reopened = replace(old, ended=0, stages=stages)
             return (*incidents[:index], reopened, *incidents[index + 1 :])
     return incidents
+
+
+def _has_come_back(incident: Incident, cluster: ObservedCluster) -> bool:
+    subject = cluster.node(incident.subject)
+    if subject.epoch > incident.epoch:
+        return True
+    for observer, opinion in cluster.status_by_observer(incident.subject).items():
+        if opinion.state is not MemberState.ALIVE or opinion.since <= incident.began:
+            continue
+        if opinion.epoch > incident.epoch:
+            return True
+        # A node that has restarted considers every member alive until gossip corrects it.
+        has_restarted = cluster.node(observer).started_at > incident.began
+        if subject.present and not has_restarted:
+            return True
+    return cluster.is_live(incident.subject) and subject.present_since > incident.ended
 
 
 def _is_false_positive(
@@ -633,6 +652,8 @@ def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:
         and old.pending_partitions == new.pending_partitions
         and old.ring == new.ring
         and old.trees == new.trees
+        and old.lost_partitions == new.lost_partitions
+        and not old.has_unreported_transfer
     )
 
 

@@ -24,6 +24,7 @@ from cluster.facts import (
     FaultInjected,
     HintsDelivered,
     HintStored,
+    MasterChosen,
     MemberChanged,
     NodeStarted,
     NodeStopped,
@@ -36,11 +37,13 @@ from cluster.facts import (
     SnapshotTaken,
     SuspicionConfirmed,
     SuspicionRaised,
+    TermBegan,
+    TermEnded,
     WindowClosed,
 )
 from cluster.values.faults import FAULTS, Direction, FaultKind
 from cluster.values.members import Claim, MemberState, NodeId
-from cluster.values.snapshot import RingTable, TreeComparison
+from cluster.values.snapshot import FollowedMaster, LostPartitions, RingTable, TreeComparison
 
 RECENT_US: Final = 3_000_000
 """Microseconds without a fact from a node, after which the node's opinions are ignored."""
@@ -64,6 +67,7 @@ NodeFactPayload = (
     | HintStored
     | HintsDelivered
 )
+ElectionPayload = MasterChosen | TermBegan | TermEnded
 ObservedPayload = NodeFactPayload | FaultInjected | FaultHealed | ProcessObserved | WindowClosed
 """The payload types that incident tracking uses. All other facts are ignored."""
 OBSERVED_KINDS: Final = frozenset(get_args(ObservedPayload))
@@ -147,9 +151,33 @@ class ObservedNode(Struct, frozen=True):
     external: bool = False
     """Whether the node belongs to an external system."""
     replica_counts: dict[NodeId, int] = {}
-    """Number of replicas that each member has, or last had, in this node's ring."""
+    """Number of replicas that each member has in this node's ring, or had when it failed."""
     assignment: RingTable | None = None
     """The node's ring, unless partitions have masters."""
+    elected: FollowedMaster | None = None
+    """The master that the node follows, in the architectures that elect one."""
+    lost_partitions: tuple[LostPartitions, ...] | None = None
+    """The partitions that lack their earlier data, or None if the node doesn't report them."""
+    filled_at: int = 0
+    """Time at which the node last finished receiving a partition."""
+
+    @property
+    def has_unreported_transfer(self) -> bool:
+        """Whether the node has yet to report if its last transfer found any data."""
+        return self.lost_partitions is not None and self.reported_at < self.filled_at
+
+    @property
+    def is_merging_lost_data(self) -> bool:
+        return any(lost.state == "returning" for lost in self.lost_partitions or ())
+
+    @property
+    def is_receiving(self) -> bool:
+        """Whether this is a masterless node that is still receiving partitions."""
+        return not self.external and self.pending_partitions > 0
+
+    def suspects(self, name: NodeId) -> bool:
+        """Return whether this node considers a member suspect, dead or removed."""
+        return name in self.opinions and self.opinions[name].reports_failure
 
 
 _UNKNOWN: Final = ObservedNode()
@@ -335,6 +363,20 @@ def apply_fact_to_cluster(
             return _apply_node_fact(_add_new_node_to_split_side(cluster, fact), fact, payload)
 
 
+def apply_election_fact(
+    cluster: ObservedCluster, fact: Fact, payload: ElectionPayload
+) -> ObservedCluster:
+    """Record which master a node follows, or that it has begun or ceased to be the master."""
+    node = cluster.node(fact.node)
+    if node.elected is None or fact.epoch != node.epoch:
+        return cluster
+    if isinstance(payload, MasterChosen):
+        elected = replace(node.elected, master=payload.master)
+    else:
+        elected = replace(node.elected, leads=isinstance(payload, TermBegan))
+    return cluster.with_node(fact.node, replace(node, elected=elected))
+
+
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
     """Return whether the event `heal` ends the active fault `fault`.
 
@@ -427,13 +469,14 @@ def _apply_node_fact(
                 ring=payload.ring,
                 reported_at=fact.at,
                 trees=payload.trees,
+                lost_partitions=payload.lost_partitions,
             )
         case SnapshotTaken():
             node = _apply_snapshot(node, fact, payload)
         case RingChanged():
             node = _apply_ring_change(node, payload)
         case PartitionFilled():
-            node = replace(node, pending_partitions=payload.remaining)
+            node = replace(node, pending_partitions=payload.remaining, filled_at=fact.at)
         case HintStored() | HintsDelivered():
             depth = payload.depth if isinstance(payload, HintStored) else payload.remaining
             node = replace(node, hints={**node.hints, payload.target: depth})
@@ -463,8 +506,10 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         new = PeerStatus(_member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
         opinions[claim.name] = old if old is not None and old[:2] == new[:2] else new
     is_fixed = payload.architecture in ("single", "primary")
+    elects = payload.architecture in ("failover", "majority") and payload.engine_info is None
     return replace(
         node,
+        elected=payload.followed_master if elects else None,
         ring_members=payload.ring.members,
         replica_counts=_updated_replica_counts(node, payload.ring),
         architecture=payload.architecture,
@@ -486,7 +531,9 @@ def _updated_replica_counts(node: ObservedNode, ring: RingTable) -> dict[NodeId,
     if ring.led or (ring.digest == node.ring and node.replica_counts):
         return node.replica_counts
     counts = Counter(ring.members[owner] for owners in ring.owners for owner in owners)
-    return {**node.replica_counts, **counts}
+    # A dead member inherits replicas from one that is removed first, but never stores them.
+    failed = {name: count for name, count in node.replica_counts.items() if node.suspects(name)}
+    return {**node.replica_counts, **counts, **failed}
 
 
 def count_partitions_per_master(table: RingTable) -> Counter[NodeId]:

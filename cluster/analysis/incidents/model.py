@@ -128,6 +128,10 @@ class IncidentStage(Struct, frozen=True):
     """The code for the text in `waiting_on`."""
     wait_nodes: tuple[NodeId, ...] = ()
     """The nodes that `waiting_on` lists, apart from the subject."""
+    missing: int | None = None
+    """Number of partitions whose data was out of reach when the stage ended, or None if that wasn't
+    assessed. It is assessed for "rebuilt" and "one view".
+    """
 
     @property
     def open(self) -> bool:
@@ -213,6 +217,14 @@ class Incident(Struct, frozen=True):
 
     def milestone(self, name: MilestoneName) -> Milestone:
         return self.milestones[_MILESTONE_INDEX[name]]
+
+    @property
+    def missing_partitions(self) -> int:
+        """Number of partitions whose data the recovery didn't restore."""
+        missing = self.stage("one view").missing
+        if missing is None and not self.returned:
+            return len(self.stranded)
+        return missing or 0
 
     @property
     def removed(self) -> bool:

@@ -154,7 +154,7 @@ def _update_rebuild_stage(update: IncidentUpdate, views: list[_StatusAcrossSplit
     elif receiving:
         update.mark_awaiting_transfers("rebuilt", receiving)
     else:
-        update.end_stage("rebuilt", update.fact.at, update.fact.node)
+        update.end_rebuild({c.observer for c in side})
 
 
 def _update_rejoin_stage(update: IncidentUpdate, views: list[_StatusAcrossSplit]) -> None:

@@ -185,7 +185,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     remover = update["rebuilt"].witness
     opinions = cluster.node(remover).opinions if cluster.is_live(remover) else {}
     side = [n for n in update.views if n not in opinions or opinions[n].state < MemberState.DEAD]
-    lagging = [n for n in side if n not in removed_at]
+    lagging = [n for n in side if n not in removed_at or _still_assigns_subject(update, n)]
     receiving = [n for n in side if cluster.node(n).pending_partitions]
     rings = {cluster.node(n).ring for n in side}
     stale = [n for n in side if cluster.node(n).reported_at <= update["rebuilt"].began]
@@ -197,7 +197,15 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     elif len(rings) > 1 or stale:
         update.set_wait_reason("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
-        update.end_stage("rebuilt", update.fact.at, update.fact.node)
+        update.end_rebuild(side)
+
+
+def _still_assigns_subject(update: IncidentUpdate, name: NodeId) -> bool:
+    """Return whether a node's ring includes the subject. The ring changes shortly after a removal."""
+    node = update.cluster.node(name)
+    if node.external or node.assignment is None or node.assignment.digest != node.ring:
+        return False
+    return update.subject in node.assignment.members
 
 
 def _is_failover_impossible(update: IncidentUpdate) -> bool:
@@ -456,11 +464,25 @@ def _mark_awaiting_reports(update: IncidentUpdate, stage: StageName, nodes: list
     )
 
 
+def _agree_on_master(cluster: ObservedCluster) -> bool:
+    """Return whether the live nodes follow one acting master, if their architecture elects one."""
+    followed: set[NodeId] = set()
+    acting: set[NodeId] = set()
+    for name in cluster.live_nodes:
+        elected = cluster.node(name).elected
+        if elected is None:
+            return True
+        if elected.leads:
+            acting.add(name)
+        elif elected.master:
+            followed.add(elected.master)
+    return len(acting) == 1 and followed <= acting
+
+
 def _update_convergence_stage(update: IncidentUpdate) -> None:
     """Update the "one view" stage of an incident. The stage follows all others, and ends when all
-    live nodes agree on the members and the ring.
+    live nodes agree on the members, the ring and the master, and have received their partitions.
     """
-    cluster = update.cluster
     rejoined = bool(update["back"].ended) and update["trees clean"].settled
     replaced = (
         bool(update["rebuilt"].ended)
@@ -474,10 +496,22 @@ def _update_convergence_stage(update: IncidentUpdate) -> None:
         return
     since = max(update["back" if rejoined else "rebuilt"].ended, update["returned"].ended)
     update.begin_stage("one view", max(since, update["trees clean"].ended), update.fact.node)
+    _end_convergence_or_wait(update, since, rejoined=rejoined)
+    if not update["one view"].ended:
+        return
+    if rejoined:
+        update.finish(update["one view"].ended)
+    else:
+        update.ended = update["one view"].ended
+
+
+def _end_convergence_or_wait(update: IncidentUpdate, since: TimeUs, *, rejoined: bool) -> None:
+    cluster = update.cluster
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
     stale = [n for n in live if cluster.node(n).reported_at < since]
+    stale = stale or [n for n in live if cluster.node(n).has_unreported_transfer]
     subject_node = cluster.node(update.subject)
     if len(views) > 1:
         update.set_wait_reason(
@@ -491,13 +525,13 @@ def _update_convergence_stage(update: IncidentUpdate) -> None:
     elif rejoined and subject_node.table is not None and subject_node.pending_partitions:
         waiting = f"{update.subject} to sync with its master"
         update.set_wait_reason("one view", waiting, code="transfers")
+    elif receiving := [name for name in live if cluster.node(name).is_receiving]:
+        update.mark_awaiting_transfers("one view", receiving)
+    elif any(cluster.node(name).is_merging_lost_data for name in live):
+        update.set_wait_reason("one view", "the returned data to be merged", code="transfers")
+    elif not _agree_on_master(cluster):
+        update.set_wait_reason("one view", "all nodes to follow one master", code="election")
     elif stale:
         _mark_awaiting_reports(update, "one view", stale)
     elif live:
         update.end_stage("one view", update.fact.at, update.fact.node)
-    if not update["one view"].ended:
-        return
-    if rejoined:
-        update.finish(update["one view"].ended)
-    else:
-        update.ended = update["one view"].ended

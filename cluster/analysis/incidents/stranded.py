@@ -33,7 +33,7 @@ def with_unavailable_partitions(
         old is None
         or len(down) < old.replicas
         or node.external
-        or node.architecture != "masterless"
+        or node.architecture not in ("masterless", "primary")
     ):
         return incidents
     found: dict[NodeId, set[int]] = {}

@@ -158,6 +158,16 @@ class IncidentUpdate:
         waiting = f"{subject} still receiving {format_transfer_count(count, len(receivers))}"
         self.set_wait_reason(name, waiting, code="transfers", nodes=receivers)
 
+    def end_rebuild(self, side: Collection[NodeId]) -> None:
+        """End the "rebuilt" stage, once the nodes have reported what their transfers found."""
+        nodes = [self.cluster.node(name) for name in side]
+        if any(node.has_unreported_transfer for node in nodes):
+            self.set_wait_reason("rebuilt", "fresh reports", code="reports")
+        elif self.fact.node in side:
+            self.end_stage("rebuilt", self.fact.at, self.fact.node)
+        else:
+            self.end_stage("rebuilt", self.fact.at)
+
     def finish(self, at: TimeUs, *, false_alarm: bool = False) -> None:
         """Close the incident by ending its open stages and skipping those that haven't begun."""
         for name in list(self.stages):

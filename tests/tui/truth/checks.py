@@ -29,6 +29,7 @@ from tui.screens.panels.stages import (
     incident_stages,
     recent_incident,
     stage_count_text_and_verb,
+    stage_state,
 )
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
@@ -138,7 +139,7 @@ def stages(run: Run, scene: Scene) -> Faults:
     if incident is None:
         return
     running = [name for name, stage in shown.items() if stage.open]
-    if (converged := shown["one view"]).ended and not converged.overtaken:
+    if stage_state(converged := shown["one view"]) == "finished":
         if running:
             yield f"Converged is ticked while {running} run"
         if incident.subject in run.lasting_down() & _irreplaceable_nodes(run):
@@ -177,7 +178,7 @@ def stranded_data(run: Run, scene: Scene) -> Faults:
     if any("are rebuilt on" in each.what for each in upcoming_events(scene)):
         yield "a rebuild is promised for partitions without a replica"
     for stage in incident_stages(scene, displayed_incident(scene)):
-        if stage.name in ("rebuilt", "one view") and stage.ended:
+        if stage.name in ("rebuilt", "one view") and stage_state(stage) == "finished":
             yield f"{stage.name} is ticked, but {len(stranded)} partitions have no replica"
 
 

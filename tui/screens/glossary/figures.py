@@ -8,11 +8,12 @@ from typing import Final
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.screens.glossary.entry import SceneDescriber
+from tui.screens.panels.ring_state import sides_in_order
 from tui.status.details.node_detail import NOW_US, metric_trend, summarize_node
 from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import (
     StateName,
-    live_replica_histogram,
     most_common_ring,
     node_states,
     replicas_per_member,
@@ -97,9 +98,7 @@ def describe_partitions(scene: Scene) -> str:
 
 
 def describe_replicas(scene: Scene) -> str:
-    counts = live_replica_histogram(
-        scene.view.nodes, member_agreement(scene.view, scene.now), scene.now
-    )
+    counts = assess(scene.view, scene.now).replica_counts
     if not counts:
         return ""
     full = len(counts) - 1
@@ -140,7 +139,7 @@ def describe_longest_silence(scene: Scene) -> str:
 def describe_membership_agreement(scene: Scene) -> str:
     membership = member_agreement(scene.view, scene.now)
     if membership.network_groups:
-        return f"The cluster is split: {' | '.join(join_spaced(list(s), 4) for s in membership.network_groups)}."
+        return f"The cluster is split: {' | '.join(join_spaced(list(s), 4) for s in sides_in_order(scene))}."
     if len(membership.observers) < 2:
         return ""
     if membership.all_agree:

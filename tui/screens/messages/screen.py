@@ -26,6 +26,7 @@ from tui.screens.messages.true_scale import (
 )
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.screens.panels.followed import find_stale_read
+from tui.screens.panels.wrapping import fit_sentence
 from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
@@ -47,6 +48,9 @@ from tui.status.stories.story_text import (
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, counted, join_spaced
 from tui.view.key_operation import describe_operation
+
+_SHORT_STATUS_COLUMNS = 60
+"""Columns that the longest badge leaves for the status line in an 80-column terminal."""
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -81,7 +85,8 @@ def _trace_status_line(scene: Scene, trace: CausalTrace | None) -> StatusLine | 
     if cluster_state(scene.view, scene.now) in undated_states:
         return None
     if (read := find_stale_read(scene, trace)) is not None:
-        return StatusLine(describe_operation(read), "bad")
+        text = describe_operation(read)
+        return StatusLine(text, "bad", fit_sentence(text, _SHORT_STATUS_COLUMNS))
     return summarize_trace(trace)
 
 

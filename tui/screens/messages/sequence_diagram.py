@@ -21,7 +21,7 @@ from cluster.values.members import NodeId
 from tui.draw.frame import CellStyle, Frame, intern_style, style_by_id
 from tui.draw.panel import Box, OmittedCount, first_fitting, paint_badge
 from tui.scene import Scene
-from tui.status.state.agreement import split_sides
+from tui.screens.panels.ring_state import ring_state
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.stories.story_selection import ROW_TARGET
@@ -63,12 +63,12 @@ def choose_lifelines(scene: Scene, diagram: SequenceDiagram, width: int) -> tupl
         if all(side_of.get(other) != side for other in wanted):
             wanted[name] = None
     lanes = [_node_lifeline(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
-    lanes.sort(key=lambda lane: (lane.name != CLIENT, lane.side, len(lane.name), lane.name))
+    lanes.sort(key=lambda lane: (lane.side, len(lane.name), lane.name))
     return tuple(lanes)
 
 
 def _netsplit_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
-    """Return each node's side of a network split. The side on which the trace starts comes first.
+    """Return each node's side of a network split. The client is on the side of its entry point.
 
     The result is empty if the trace predates the split: it ended earlier, or one of its messages
     crossed between the sides.
@@ -76,22 +76,25 @@ def _netsplit_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeI
     split_at = max((each.began for each in scene.view.incidents if each.sides), default=0)
     if all(row.fact.at < split_at for row in diagram.rows):
         return {}
-    first = next((row.fact.node for row in diagram.rows), None)
-    groups = sorted(split_sides(scene.view, scene.now), key=lambda group: first not in group)
+    groups = ring_state(scene).sides
+    if not groups:
+        return {}
     side_of = {name: side for side, group in enumerate(groups) for name in group}
     crossed = any(
         side_of[row.source] != side_of[row.target]
         for row in diagram.rows
         if not row.lost and row.source in side_of and row.target in side_of
     )
-    return {} if crossed else side_of
+    if crossed:
+        return {}
+    return side_of | {CLIENT: side_of.get(diagram.rows[0].fact.node, 0)}
 
 
 def _node_lifeline(
     scene: Scene, diagram: SequenceDiagram, name: NodeId, netsplit_sides: dict[NodeId, int]
 ) -> Lifeline:
     if name == CLIENT:
-        return Lifeline(name, "client")
+        return Lifeline(name, "client", side=netsplit_sides.get(CLIENT, 0))
     side = netsplit_sides.get(name, max(netsplit_sides.values(), default=0))
     if name in diagram.senders or name not in scene.view.nodes:
         return Lifeline(name, "up", side=side)

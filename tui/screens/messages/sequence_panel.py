@@ -28,6 +28,7 @@ from tui.status.stories.sequence import (
     sequence_diagram_of,
 )
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
+from tui.status.stories.story_playback import earlier_period_label
 from tui.status.stories.story_text import trace_title
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
@@ -62,7 +63,8 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     lanes = choose_lifelines(scene, diagram, box.width - 4)
     idle = _uninvolved_nodes_note(scene, diagram, lanes)
-    key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
+    period = earlier_period_label(story, scene.view, scene.now)
+    key = (box.width, box.height, lanes, played, idle, period, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
     panel = _PANELS.get(diagram, key, lambda: _render_panel(scene, story, diagram, played, box))
     paste_with_click_targets(frame, panel, box.x, box.y)
     if not idle or box.height >= _FOOTER_MIN_HEIGHT:
@@ -75,7 +77,7 @@ def count_uninvolved_nodes(
     """Return the number of nodes that are not in the sequence diagram and took no part in the
     trace.
     """
-    involved = {lane.name for lane in lanes} | diagram.senders | {r.target for r in diagram.rows}
+    involved = {lane.name for lane in lanes} | diagram.participants
     total = view.sample.nodes if view.sample is not None else len(view.nodes)
     return max(0, total - sum(1 for name in involved if name))
 
@@ -84,6 +86,8 @@ def _uninvolved_nodes_note(
     scene: Scene, diagram: SequenceDiagram, lanes: tuple[Lifeline, ...]
 ) -> str:
     """Return a note that explains why some nodes have no lifeline, or "" if all have one."""
+    if hidden := diagram.participants - {lane.name for lane in lanes}:
+        return f"{counted(len(hidden), 'more node')} took part"
     count = count_uninvolved_nodes(scene.view, diagram, lanes)
     if not count:
         return ""
@@ -139,6 +143,9 @@ def _subtitle_and_status(scene: Scene, trace: CausalTrace, width: int) -> tuple[
     else:
         statuses, subject = [trace_title(trace), trace_title(trace).split()[0]], "replay"
     subtitles = (f"{subject}, slowed down", "slowed down", "slowed") if scene.motion else (subject, "")  # fmt: skip
+    if period := earlier_period_label(trace, scene.view, scene.now):
+        slowed = ", slowed" if scene.motion else ""
+        subtitles = (f"{subject} {period}{slowed}", period + slowed, f"earlier{slowed}")
     room = width - len("╭ 4 Messages ") - len("  ─╮") - 3
     subtitle = first_fitting(subtitles, room - len(statuses[-1])) or subtitles[-1]
     return subtitle, first_fitting(statuses, room - len(subtitle))

@@ -23,7 +23,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import CausalTrace
 from tui.status.stories.story_list import YOURS, TraceListEntry, list_entry_id, trace_list_entries
-from tui.status.stories.story_playback import is_caused_by_netsplit
+from tui.status.stories.story_playback import earlier_period_label, is_caused_by_netsplit
 from tui.status.stories.story_selection import STORY_TARGET, selected_row_index
 from tui.status.stories.story_text import summary_sentences, trace_title
 from tui.status.stories.trace_index import TraceIndex
@@ -118,6 +118,8 @@ def _paint_sequence(
     style = DiagramStyle(selected or 0, selected, detailed=True, ascii=scene.glyphs == "ascii")
     omitted = paint_diagram(frame, content._replace(width=content.width - 1), diagram, lanes, style)
     notes = [f"started at {format_clock(scene, trace.began)}"]
+    if period := earlier_period_label(trace, scene.view, scene.now):
+        notes[0] += f", {period}"
     if omitted:
         notes.append(f"{counted(omitted, 'step')} not in view")
     if scene.story_selection.only is not None:

@@ -28,7 +28,7 @@ from tui.screens.panels.members_table import (
     summarize_members,
 )
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
-from tui.screens.panels.ring_state import LABEL_WIDTH
+from tui.screens.panels.ring_state import LABEL_WIDTH, sides_in_order
 from tui.status.state.agreement import is_live
 from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
 from tui.status.state.system import engine_info
@@ -179,7 +179,7 @@ def _paint_node_rows(frame: Frame, members: MemberRows, box: Box, names: Sequenc
 def _paint_unhealthy_list_and_node_grid(
     frame: Frame, members: MemberRows, box: Box, names: Sequence[NodeId]
 ) -> None:
-    sides = members.membership.network_groups[: box.height // 2]
+    sides = sides_in_order(members.scene)[: box.height // 2]
     for y, side in enumerate(sides, box.y):
         texts = " ".join(members.labels[name] for name in side), counted(len(side), "node")
         frame.text(

@@ -15,22 +15,24 @@ from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
-from tui.status.health.incidents import write_audit_ran_before_recovery
+from tui.screens.panels.ring_state import sides_in_order
 from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
-    live_replica_histogram,
     most_common_ring,
     replicas_per_member,
 )
-from tui.status.state.masters import architecture_of, leaders
-from tui.status.state.system import engine_info
-from tui.view.format import counted, duration
+from tui.status.state.masters import architecture_of
+from tui.view.format import counted, duration, join_spaced
 
 ClaimMark = Literal["yes", "no", "open", "pending"]
 """The status of a checked guarantee. The status is "pending" until the guarantee has been tested.
 """
 NO_WRITE_LOST: Final = "No acknowledged write lost"
+ALL_DATA_REACHABLE: Final = "All data is reachable"
+_SIDES_MAX: Final = 3
+"""Number of sides of a split up to which each side has its own check."""
 
 OUTAGE_BOUND_US = SECOND // 2
 """Longest time for which writes may be rejected after a kill."""
@@ -65,9 +67,9 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
         _check_durability(scene),
         _check_single_master(scene),  # These two come early, in case not all claims fit.
         _check_no_discarded_writes(scene),
+        *_check_data(assess(scene.view, scene.now)),
         _check_writes_acknowledged(scene),
         _check_membership_agreement(scene),
-        _check_quorum(scene),
         _check_availability(scene),
     ]
     if architecture_of(scene.view) == "masterless":
@@ -93,14 +95,18 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     if load is None or load.unreadable < 0 or not load.audited:
         return None
     figure = f"in a sample of {load.audited:,}"
+    assessment = assess(scene.view, scene.now)
     if not load.unreadable:
-        if discarded_write_count(scene):
-            return None  # The sample has missed the writes that are known to be lost.
+        if assessment.has_lost_data or assessment.unreachable:
+            return None  # The sample doesn't cover the data that is known to be missing.
+        if any(i.confirmed and i.began > scene.view.audited_at for i in scene.view.incidents):
+            outdated = "no audit since the fault"
+            return GuaranteeResult("pending", NO_WRITE_LOST, outdated, outdated)
         return GuaranteeResult("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
     brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
     figure = f"{load.unreadable:,} missing {figure}"
     return GuaranteeResult(
-        "open" if write_audit_ran_before_recovery(scene.view) else "no",
+        "open" if assessment.unconfirmed_writes else "no",
         NO_WRITE_LOST,
         figure,
         brief,
@@ -177,19 +183,13 @@ def _check_single_master(scene: Scene) -> GuaranteeResult | None:
     return GuaranteeResult("no" if overlap else "yes", "One master at a time", figure, brief)
 
 
-def discarded_write_count(scene: Scene) -> int:
-    """Return the number of acknowledged writes that former masters have discarded."""
-    discards = scene.view.court.discards if architecture_of(scene.view) == "failover" else ()
-    return sum(discard.count for discard in discards)
-
-
 def _check_no_discarded_writes(scene: Scene) -> GuaranteeResult | None:
     """Report how many acknowledged writes were discarded. Return None unless the architecture is
     `failover`, the only one that discards such writes.
     """
     if architecture_of(scene.view) != "failover":
         return None
-    count = discarded_write_count(scene)
+    count = assess(scene.view, scene.now).discarded_writes
     figure = f"{counted(count, 'write')} discarded"
     return GuaranteeResult("no" if count else "yes", "No acked write discarded", figure, figure)
 
@@ -202,7 +202,7 @@ def _check_membership_agreement(scene: Scene) -> GuaranteeResult | None:
     live, text = len(membership.observers), "Nodes agree on membership"
     if live < 2:
         return None
-    if sides := membership.sides or membership.network_groups:
+    if sides := sides_in_order(scene):
         sizes = f": {' | '.join(str(len(side)) for side in sides)}" if len(sides) <= 4 else ""
         figure = f"split, {len(sides)} sides{sizes}"
         return GuaranteeResult("no", text, figure, figure)
@@ -211,23 +211,53 @@ def _check_membership_agreement(scene: Scene) -> GuaranteeResult | None:
     return GuaranteeResult("yes" if membership.all_agree else "open", text, figure, figure)
 
 
-def _check_quorum(scene: Scene) -> GuaranteeResult | None:
-    membership = member_agreement(scene.view, scene.now)
-    counts = live_replica_histogram(scene.view.nodes, membership, scene.now)
-    quorum = max((n.read_quorum for n in scene.view.nodes.values()), default=0)
-    if not counts or not quorum or len(counts) <= quorum:
-        return None
+def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
+    """Report whether clients can read the stored data."""
+    if not assessment.replicas or not assessment.read_quorum:
+        return []
+    if assessment.is_external:
+        return _check_external_quorum(assessment)
+    if assessment.architecture != "masterless" and not assessment.masters:
+        return [GuaranteeResult("no", "A master is serving", "no master", "no master is serving")]
+    if assessment.is_split and len(assessment.sides) <= _SIDES_MAX:
+        return [_check_side(side, len(assessment.replicas)) for side in assessment.sides]
+    mark, figure = _rate_reachability(assessment)
+    return [GuaranteeResult(mark, ALL_DATA_REACHABLE, figure, figure)]
+
+
+def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
+    total = len(assessment.replicas)
+    if assessment.unreachable:
+        return "no", f"{len(assessment.unreachable)} of {total} partitions missing"
+    if assessment.unreadable:
+        return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"
+    if assessment.wiped:
+        return "no", "writes might be lost"
+    if assessment.has_lost_data:
+        return "no", "writes were lost"
+    # Only the nodes that are out of reach might have the latest writes.
+    if assessment.is_split or assessment.below_quorum or not assessment.is_all_data_reachable:
+        return "open", "reads can miss recent writes"
+    return "yes", f"{total} of {total} partitions readable"
+
+
+def _check_side(side: Side, partitions: int) -> GuaranteeResult:
+    """Report what one side can read. The check never passes, because the network is split."""
+    names, count = join_spaced(side.nodes, 4), len(side.readable)
+    mark: ClaimMark = "open" if count == partitions else "no"
+    figure = f"{count} of {partitions} partitions"
+    brief = f"{names} can read {count} of {partitions}"
+    return GuaranteeResult(mark, f"Readable through {names}", figure, brief)
+
+
+def _check_external_quorum(assessment: Assessment) -> list[GuaranteeResult]:
+    counts, quorum = assessment.replica_counts, assessment.read_quorum
+    if len(counts) <= quorum:
+        return []
     total, safe = sum(counts), sum(counts[quorum:])
     figure = f"{safe} of {total} partitions"
-    kind = architecture_of(scene.view)
-    if kind != "masterless" and engine_info(scene.view) is None:
-        if not leaders(scene.view, scene.now):
-            return GuaranteeResult("no", "A master is serving", "no master", "no master is serving")
-        if kind != "majority":  # The other architectures with a master have no quorum.
-            mark: ClaimMark = "yes" if safe == total else "no"
-            return GuaranteeResult(mark, "All data is reachable", figure, f"{figure} reachable")
-    text = f"Quorum of {quorum} {'on one side' if membership.network_groups else 'reachable'}"
-    return GuaranteeResult("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
+    text = f"Quorum of {quorum} {'on some side' if assessment.is_split else 'reachable'}"
+    return [GuaranteeResult("yes" if safe == total else "no", text, figure, f"quorum for {figure}")]
 
 
 def _check_load_balance(scene: Scene) -> GuaranteeResult | None:

@@ -48,7 +48,8 @@ from tui.status.details.key_detail import truncate_key
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.incidents import one_way_cuts_text
 from tui.status.state.agreement import is_live
-from tui.status.state.masters import architecture_of, leaders, master_status_of
+from tui.status.state.assessment import assess
+from tui.status.state.masters import architecture_of, master_status_of
 from tui.status.state.placement import (
     Health,
     PartitionLocation,
@@ -59,9 +60,8 @@ from tui.status.state.placement import (
     master_ranges,
     partitions_by_node,
     recent_ring_change,
-    ring_health,
 )
-from tui.status.state.sides import links_cut_one_way, network_sides
+from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info
 from tui.view.format import (
     counted,
@@ -227,12 +227,15 @@ def summarise_cluster(scene: Scene) -> ClusterSummary:
     if state.table is None or not state.has_ring:
         return _summarise_members(scene, state)
     ring = state.table
-    health = ring_health(scene.view, ring, state.membership)
-    # In a split, each side removes the other, which is not a rebalancing of the cluster.
-    move = (
-        None if state.membership.network_groups else recent_ring_change(scene.view, ring, scene.now)
-    )
-    choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items())
+    assessment = assess(scene.view, scene.now)
+    health = assessment.health
+    # In a split, each side removes the other, which is not a rebalancing of the cluster. Partitions
+    # that started empty haven't moved either.
+    move = None
+    if not assessment.is_split and not assessment.started_empty:
+        move = recent_ring_change(scene.view, ring, scene.now)
+    status, _ = _ring_status_label(scene, ring, health)
+    choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
     summary = _SUMMARIES.get_for_all(
         (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
     )
@@ -400,8 +403,10 @@ def health_legend_entries(
         ]
         if health.divided:
             texts[0] = ("on one side", "are stored on one side only")
+            texts[1] = ("degraded", "are divided or lack a replica")
+            texts[2] = (f"{few} per side", f"have {few} up on each side")
+        if _is_only_divided(health):
             texts[1] = ("divided", "are divided: another side stores them too")
-            texts[2] = ("no quorum", "have a quorum on no side")
     return tuple(
         LegendEntry(
             _partition_arc(level, highlighted or None, monochrome),
@@ -409,16 +414,28 @@ def health_legend_entries(
             *text,
         )
         for level, text in zip(Health, texts, strict=True)
-        if level is not Health.DEGRADED or ring.led or quorum < replicas
+        if level is not Health.DEGRADED or ring.led or quorum < replicas or health.divided
     )
+
+
+def _is_only_divided(health: RingHealth) -> bool:
+    """Return whether a split is the only problem of every unhealthy partition."""
+    if Health.CRITICAL in health.partitions:
+        return False
+    return 0 < health.divided == health.partitions.count(Health.DEGRADED)
 
 
 def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
     glyphs = SETS[scene.glyphs]
     critical = health.partitions.count(Health.CRITICAL)
     degraded = health.partitions.count(Health.DEGRADED)
-    if health.divided:
-        count, symbol, word, role = health.divided, glyphs.suspect, "divided", "warn"
+    assessment = assess(scene.view, scene.now)
+    if _is_only_divided(health):
+        count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
+    elif assessment.unreachable and not assessment.is_external:
+        count, symbol, word, role = len(assessment.unreachable), glyphs.dead, "missing", "bad"
+    elif critical and health.divided and not assessment.unreadable and not assessment.is_external:
+        count, symbol, word, role = critical, glyphs.dead, "need a fallback", "bad"
     elif critical:
         # Redis can reject queries for all slots when some lack a master.
         led_word = "lack a master" if ring.slots else "unavailable"
@@ -426,6 +443,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         count, symbol, role = critical, glyphs.dead, "bad"
     elif degraded:
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
+    elif assessment.has_lost_data:
+        return ["all replicas up", "all up"], "muted"
     else:
         return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
     if ring.slots:
@@ -438,7 +457,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
 
 def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     view, glyphs, word = scene.view, SETS[scene.glyphs], master_role_name(scene)
-    engine, masters = engine_info(view), leaders(view, scene.now)
+    assessment = assess(view, scene.now)
+    engine, masters = engine_info(view), assessment.masters
     nodes = counted(len(state.states), "node")
     kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
     subtitles = [f"{nodes}, {kind}" if engine is None else f"{nodes} of {kind}"] if kind else []
@@ -448,7 +468,9 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     elif state.membership.network_groups:
         status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
     elif masters:
-        status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unhealthy else "good"
+        status, role = f"{word} {shorten(masters[0], 14)}", "good"
+        if unhealthy or not (assessment.is_external or assessment.is_all_data_reachable):
+            role = "warn"
     elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"
     elif unhealthy:
@@ -468,7 +490,9 @@ def ring_disagreement_legend(scene: Scene) -> list[StyledText]:
         return []
     tables = [ring for name in state.membership.observers if (ring := nodes[name].ring) is not None]
     other = sum(table.digest != state.table.digest for table in tables)
-    if other and (sides := network_sides(scene.view, scene.now)):
+    assessment = assess(scene.view, scene.now)
+    if other and assessment.is_split and not assessment.is_external:
+        sides = assessment.sides
         names = [n for side in sides if side.ring == state.table for n in side.nodes]
         rest = [n for side in sides for n in side.nodes if n not in names]
         if names and rest:
@@ -551,22 +575,12 @@ def diagram_node_labels(scene: Scene, box: Box) -> dict[str, str]:
 
 
 def nodes_by_netsplit_side(state: RingState) -> list[list[NodeId]]:
-    """Return the nodes in drawing order, grouped by their side of a network split. Nodes without a
-    side join the smallest group.
-    """
+    """Return the nodes in drawing order, grouped by their side of a network split."""
     names = list(state.states)
     if state.table is not None and state.table.led:  # Nodes sit beside the range that they store.
         owned, end = partitions_by_node(state.table), state.table.partitions
         names.sort(key=lambda name: min(owned.get(name, ()), default=end))
-    groups = state.membership.network_groups
-    side_of = {name: index for index, side in enumerate(groups) for name in side}
-    if not side_of:
-        return [names]
-    smallest = len(groups) - 1
-    sides: dict[int, list[NodeId]] = {}
-    for name in names:
-        sides.setdefault(side_of.get(name, smallest), []).append(name)
-    return list(sides.values())
+    return [sorted(side, key=names.index) for side in state.sides] or [names]
 
 
 def _badges_by_node(

@@ -19,6 +19,8 @@ OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""
 _CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
 """A colon, a parenthesis, or a comma that isn't inside a list of names."""
+_CLAUSE_MIN: Final = 18
+"""Columns from which the first clauses of a sentence can stand alone."""
 _ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
@@ -122,4 +124,8 @@ def drop_clauses_to_fit(text: str, width: int) -> str:
     advice = text.find("; ", 0, width + 2)
     clauses = text[: advice if advice > 0 else max(ends, default=0)]
     balanced = clauses.count("(") == clauses.count(")")
-    return clauses if balanced and width // 3 < text_width(clauses) <= width else fit(text, width)
+    return (
+        clauses
+        if balanced and min(width // 3, _CLAUSE_MIN) < text_width(clauses) <= width
+        else fit(text, width)
+    )

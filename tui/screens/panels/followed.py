@@ -9,7 +9,12 @@ from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
-from tui.status.stories.story_playback import SavedTraces, count_played_rows, refresh_saved_traces
+from tui.status.stories.story_playback import (
+    SavedTraces,
+    count_played_rows,
+    earlier_period_label,
+    refresh_saved_traces,
+)
 from tui.view.key_operation import KeyOperation
 
 ARROWS_MAX: Final = 4
@@ -71,17 +76,19 @@ def visible_message_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
 
     The arrows are the requests that the replay of a trace has shown so far, with at most one per
     pair of nodes. If a step is selected on the Messages tab, only that step is returned.
+
+    The picture shows the present, so it omits the messages from before a fault.
     """
-    if (story := scene.story_selection.pictured) is not None:
+    story, played = playing_trace_and_rows_played(scene)
+    story = scene.story_selection.pictured or story
+    if story is None or earlier_period_label(story, scene.view, scene.now):
+        return ()
+    if scene.story_selection.pictured is not None:
         rows = sequence_diagram_of(story, scene.view).rows
         if scene.story_selection.step is not None:
             selected = (row for row in rows if row.fact.id == scene.story_selection.step)
             return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
-    else:
-        story, played = playing_trace_and_rows_played(scene)
-    if story is None:
-        return ()
     requests: dict[frozenset[NodeId], SequenceRow] = {}
     for row in sequence_diagram_of(story, scene.view).rows[:played]:
         if row.shape == "request" and _is_between_two_nodes(row):

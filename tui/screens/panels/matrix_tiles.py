@@ -13,6 +13,7 @@ from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
+from tui.screens.panels.ring_state import sides_in_order
 from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
@@ -124,7 +125,7 @@ def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
 
 def _membership_agreement_label(scene: Scene, membership: MemberViews) -> StyledVariants:
     if membership.sides:
-        sides = " | ".join(join_spaced(side, 4) for side in membership.sides)
+        sides = " | ".join(join_spaced(side, 4) for side in sides_in_order(scene))
         return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
     count = len(membership.observers)
     if count < 2:

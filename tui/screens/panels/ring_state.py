@@ -14,6 +14,7 @@ from tui.draw.node_box import Condition
 from tui.scene import Scene
 from tui.screens.panels.followed import highlighted_key
 from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import (
     NodeState,
     StateName,
@@ -66,6 +67,8 @@ class RingState(NamedTuple):
     conditions: dict[NodeId, Condition]
     owned: dict[NodeId, frozenset[int]]
     """The partitions of each node that has a place in a ring, according to its own side."""
+    sides: list[list[NodeId]]
+    """The nodes of `states` on each side of a split, from left to right. Empty without a split."""
 
 
 _STATES: Final = IdentityCache[RingState](2)
@@ -97,7 +100,44 @@ def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
     }
     has_ring = table is not None and (table.led or architecture_of(view) == "masterless")
     owned = owned_partitions(view, table, membership) if table is not None else {}
-    return RingState(table, has_ring, membership, states, conditions, owned)
+    return RingState(
+        table, has_ring, membership, states, conditions, owned, _place_on_sides(scene, states)
+    )
+
+
+def _place_on_sides(scene: Scene, names: Collection[NodeId]) -> list[list[NodeId]]:
+    assessment = assess(scene.view, scene.now)
+    if not assessment.is_split or not assessment.sides:
+        return []
+    sides: list[list[NodeId]] = [[] for _ in assessment.sides]
+    for name in names:
+        sides[_side_index(assessment, name)].append(name)
+    return [side for side in sides if side]
+
+
+def _side_index(assessment: Assessment, name: NodeId) -> int:
+    """Return the side on which a node is drawn. A node that is down is drawn with the nodes that it
+    would reach, or on the last side if they are unknown.
+    """
+    groups = [(name,), *assessment.membership.network_groups]
+    for incident in assessment.view.incidents:
+        if not incident.ended:
+            groups += incident.sides
+    for group in groups:
+        if name not in group:
+            continue
+        for index, side in enumerate(assessment.sides):
+            if not set(group).isdisjoint(side.nodes):
+                return index
+    return len(assessment.sides) - 1
+
+
+def sides_in_order(scene: Scene) -> list[tuple[NodeId, ...]]:
+    """Return the serving nodes on each side of a split, or nothing if there is no split."""
+    assessment = assess(scene.view, scene.now)
+    if not assessment.is_split:
+        return []
+    return [side.nodes for side in assessment.sides]
 
 
 def master_role_name(scene: Scene) -> str:

@@ -29,9 +29,8 @@ from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.status.health.incidents import down_since_first_poll, reopen_if_diverged
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
-from tui.status.state.coverage import failed_nodes
+from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import partitions_only_on_failed_nodes
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import counted, duration, joined
@@ -41,7 +40,7 @@ from tui.view.model import NodeView
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
 
-StageState = Literal["finished", "running", "later", "skipped"]
+StageState = Literal["finished", "failed", "running", "later", "skipped"]
 
 
 class StageTexts(NamedTuple):
@@ -74,12 +73,12 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
     "hints": StageTexts(
         "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
-        "Fallback nodes store the writes for {node} as hints, so writes still reach a quorum. They "
-        "deliver the hints when {node} returns."),
+        "Other nodes keep the writes that {node} misses as hints. They deliver the hints when "
+        "{node} returns."),
     "rebuilt": StageTexts(
         "Re-replicate", ("new replicas are built", "new replicas"),
-        "{node} has been removed from the ring. If enough nodes remain, they copy its partitions from "
-        "the remaining replicas to restore the replication factor."),
+        "{node} has been removed from the ring. New owners copy each of its partitions that still "
+        "has a reachable replica."),
     "back": StageTexts(
         "Rejoin", ("the node returns", "it returns", "returns"),
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
@@ -114,9 +113,10 @@ _SPLIT_EXPLANATIONS: Final[dict[StageName, str]] = {
     "silent": "No packet passes between the sides, but no probe has timed out yet.",
     "suspected": "Each side suspects the other. A node can't distinguish a split from a failure.",
     "dead": "Each side declares the other dead. The stage ends when every node has done so.",
-    "hints": "Each side stores its writes for the other side as hints, until the network is healed.",
-    "rebuilt": "The side with a majority removes the other nodes from its ring, and rebuilds their "
-        "replicas. A minority keeps the old ring.",
+    "promoted": "A side without a master rejects writes, unless it can elect one.",
+    "hints": "A side that accepts writes keeps hints for the replicas that it can't reach.",
+    "rebuilt": "The side with a majority removes the other nodes from its ring, and rebuilds the "
+        "partitions of which it has a replica.",
     "back": "The sides rejoin when the network is healed and every node has marked the others as alive.",
     "returned": "The sides exchange their hints and return to one ring. Concurrent writes become "
         "siblings, and duplicate rooms are merged.",
@@ -233,14 +233,19 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     corrected: dict[StageName, IncidentStage] = {}
     if _too_few_nodes_to_rebuild(scene, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
-    if incident.stranded and incident.stage("rebuilt").ended:
-        reason = f"{len(incident.stranded)} missing"
-        corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on=reason)
+    for name in ("rebuilt", "one view"):
+        stage = incident.stage(name)
+        if stage.ended and stage.missing is None:  # Earlier releases didn't assess the stages.
+            stage = replace(stage, missing=incident.missing_partitions)
+        if stage.missing:
+            corrected[name] = stage
+    if incident.sides and incident.stage("hints").open:
+        held = sum(side.hints for side in assess(scene.view, scene.now).sides)
+        corrected["hints"] = replace(incident.stage("hints"), count=held)
     # An election and the stages that an adapter measures are not a part of the incident record.
     measured = [r.stages for r in scene.view.observed.recoveries if r.subject == incident.subject]
     if incident.stage("one view").ended and (
         any(stage.open for stage in stages)
-        or partitions_only_on_failed_nodes(scene.view, member_agreement(scene.view, scene.now))
         or any(stage.state == "running" for each in measured for stage in each)
     ):
         corrected["one view"] = IncidentStage("one view")
@@ -249,8 +254,11 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
 
 def _too_few_nodes_to_rebuild(scene: Scene, incident: Incident) -> bool:
     """Return whether too few nodes remain to take over any replica of the incident's nodes."""
-    if incident.stage("rebuilt").count or engine_info(scene.view) is not None:
+    stage, assessment = incident.stage("rebuilt"), assess(scene.view, scene.now)
+    if stage.count or assessment.is_external:
         return False
+    if stage.settled:  # The present cluster says nothing about a stage that is over.
+        return bool(stage.ended) and not stage.overtaken
     rings = {
         n.ring.digest: n.ring for n in scene.view.nodes.values() if n.ring is not None
     }.values()
@@ -258,10 +266,7 @@ def _too_few_nodes_to_rebuild(scene: Scene, incident: Incident) -> bool:
     shared = {name for ring in rings if len(ring.members) > 1 for name in ring.members}
     if rings and not incident.removed and shared.isdisjoint(incident.subjects):
         return True  # The other nodes' ring has already shrunk, and with it its replica count.
-    if not incident.ended:
-        remaining.difference_update(
-            failed_nodes(scene.view, member_agreement(scene.view, scene.now))
-        )
+    remaining.difference_update(assessment.down)
     return len(remaining) < max((ring.replicas for ring in rings), default=0)
 
 
@@ -329,12 +334,18 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
         return IncidentStage("promoted")
     terms, began = scene.view.court.terms, incident.began
     previous = max((r for r in terms if r.began <= began), key=lambda r: r.began, default=None)
-    returned = incident.stage("back").ended or incident.ended
+    returned = incident.stage("back").ended
+    if not any(r.began <= returned <= (r.ended or returned) for r in terms):
+        returned = incident.ended  # The election outlasts the fault.
     successors = [r for r in terms if began < r.began <= (returned or scene.now)]
     affected = incident.subjects
     acting = {r.node for r in terms if r.began <= began <= (r.ended or began)}  # Two in a split.
-    if acting.isdisjoint(affected) and (previous is None or previous.node not in affected):
-        healed = incident.stage("back").began or scene.now
+    healed = incident.stage("back").began or incident.ended or scene.now
+    lost_master = not acting.isdisjoint(affected)
+    if previous is not None:
+        stepped_down = bool(incident.sides) and 0 < previous.ended < healed
+        lost_master = lost_master or stepped_down or previous.node in affected
+    if not lost_master:
         successors = [r for r in successors if r.node in affected and r.began < healed]
         if not successors:
             return IncidentStage("promoted", skipped=True)
@@ -370,8 +381,11 @@ def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
 
 
 def stage_state(stage: IncidentStage) -> StageState:
-    if stage.skipped:
+    """Return how a stage is shown. Only a stage that has reached its goal counts as finished."""
+    if stage.skipped or stage.overtaken:
         return "skipped"
+    if stage.missing:
+        return "failed"
     return "finished" if stage.ended else "running" if stage.began else "later"
 
 
@@ -380,9 +394,8 @@ def stage_symbol(scene: Scene, stage: IncidentStage) -> str:
     no symbol.
     """
     glyphs = SETS[scene.glyphs]
-    return {"finished": glyphs.yes, "running": glyphs.here, "skipped": "–", "later": ""}[
-        stage_state(stage)
-    ]
+    symbols = {"finished": glyphs.yes, "failed": glyphs.no, "running": glyphs.here, "skipped": "–"}
+    return symbols.get(stage_state(stage), "")
 
 
 def current_stage_index(stages: list[IncidentStage]) -> int:
@@ -422,6 +435,8 @@ def stage_count_text_and_verb(stage: IncidentStage) -> tuple[str, str]:
     """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
     "stored"). Return two empty strings if the stage has no count.
     """
+    if stage.missing:
+        return counted(stage.missing, "partition"), "missing"
     if not stage.count or stage.name not in _COUNTED_NOUNS:
         return "", ""
     noun, verb = _COUNTED_NOUNS[stage.name]

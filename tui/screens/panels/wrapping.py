@@ -14,6 +14,7 @@ T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
 _NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
 _FILLER: Final = "\0"
+_CLAUSE_END: Final = re.compile(r"[.;] |, (?:and|because) | \(|: ")
 _WORD_MIN: Final = 21
 """Columns below which a word isn't shortened."""
 
@@ -69,11 +70,17 @@ def wrap_items(items: list[T], width_of: Callable[[T], int], width: int, gap: in
 def fit_sentence(text: str, width: int) -> str:
     """Shorten the text to `width` columns.
 
-    A very long word, such as a path or mistyped input, is first shortened in the middle. The end of
-    the text is cut only if that is not enough.
+    A very long word, such as a path or mistyped input, is first shortened in the middle. If that is
+    not enough, the last clauses are dropped. A clause is cut only as a last resort.
     """
     word = max(text.split(" "), key=len)
     if len(text) > width and len(word) > _WORD_MIN:
         half = (max(_WORD_MIN, len(word) - (len(text) - width)) - 1) // 2
         text = text.replace(word, f"{word[:half]}…{word[-half:]}", 1)
+    if text_width(text) > width:
+        for boundary in reversed(list(_CLAUSE_END.finditer(text))):
+            start = text[: boundary.start()]
+            is_balanced = start.count('"') % 2 == 0 and start.count("(") == start.count(")")
+            if is_balanced and min(width // 3, _WORD_MIN) < text_width(start) < width:
+                return f"{start}."
     return fit(text, width)

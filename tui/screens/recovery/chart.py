@@ -78,6 +78,8 @@ _BRIEF_WAITS: Final = {
     "restart": "waiting for a restart",
     "detection": "waiting for a peer to notice",
     "gossip": "waiting for the other nodes",
+    "ring-removal": "waiting for a new ring",
+    "election": "waiting for an election",
 }
 _PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
 """A comma that isn't inside a list of names."""
@@ -177,33 +179,36 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         return [stage.waiting_on or "not needed"], "faint"
     amount, verb = stage_count_text_and_verb(stage)
     if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
-        verb = "for the other side"
+        verb = "for the other side" if stage.ended else "held"
     amount = amount and f"{amount} {verb}"
+    if stage.missing:
+        return [amount], "bad"
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
         wait = describe_stage_blocker(stage, incident, has_suspicion=suspects)
         brief = describe_stage_blocker(stage, incident, max_names=1, has_suspicion=suspects)
         variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
-        # The names in an external system can be too long for any of these variants.
-        variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
+        variants.append(_BRIEF_WAITS.get(stage.wait_code, "waiting"))
         if not wait:
             variants = [amount]
         elif amount:
             variants = [f"{amount}, {variants[0]}", *variants, amount]
         return variants, "" if stage.began else "faint"
+    parts = amount or _stage_milestone_text(stage, incident), _stage_ending_text(stage, incident)
+    return [", ".join(filter(None, parts))], "muted"
+
+
+def _stage_ending_text(stage: IncidentStage, incident: Incident) -> str:
+    if stage.overtaken and incident.interrupted and stage.ended == incident.ended:
+        return "until it failed again"
     if stage.overtaken:
-        failed_again = incident.interrupted and stage.ended == incident.ended
-        end = "until it failed again" if failed_again else "until it returned"
-        end = "until the heal" if incident.sides and not failed_again else end
-    elif stage.name == "promoted":
-        end = f"{stage.witness} became master"
-    elif stage.name == "hints":
-        end = "sent to new replicas" if incident.removed and not incident.sides else ""
-    else:
-        end = f"seen by {stage.witness}" if stage.witness else ""
-    return [
-        ", ".join(filter(None, (amount or _stage_milestone_text(stage, incident), end)))
-    ], "muted"
+        return "until the heal" if incident.sides else "until it returned"
+    if stage.name == "promoted":
+        return f"{stage.witness} became master"
+    if stage.name == "hints":
+        has_new_replicas = incident.stage("rebuilt").count and not incident.sides
+        return "sent to new replicas" if has_new_replicas else ""
+    return f"seen by {stage.witness}" if stage.witness else ""
 
 
 def _stage_milestone_text(stage: IncidentStage, incident: Incident) -> str:
@@ -256,7 +261,7 @@ def _fitting_stage_indexes(stages: list[IncidentStage], rows: int) -> list[int]:
 
     def stage_priority(index: int) -> tuple[int, int]:
         state = stage_state(stages[index])
-        rank = ("skipped", "later", "finished", "running").index(state)
+        rank = ("skipped", "later", "finished", "running", "failed").index(state)
         return rank, index if stages[index].settled else -index
 
     return sorted(sorted(range(len(stages)), key=stage_priority)[max(0, len(stages) - rows) :])
@@ -405,10 +410,16 @@ def _paint_headings(
 def _paint_stage_title(
     frame: Frame, scene: Scene, row: Box, index: int, title: str, stage: IncidentStage
 ) -> None:
-    roles = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}
+    roles = {
+        "finished": "",
+        "failed": "bad",
+        "running": "warn",
+        "later": "muted",
+        "skipped": "faint",
+    }
     role = roles[stage_state(stage)]
     frame.text(row.x, row.y, str(index + 1), "faint")
-    frame.text(row.x + 2, row.y, stage_symbol(scene, stage), "good" if stage.ended else role)
+    frame.text(row.x + 2, row.y, stage_symbol(scene, stage), role or "good")
     frame.text(row.x + 4, row.y, title, role, bold=stage.open)
 
 

@@ -63,15 +63,17 @@ from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import has_suspect_state
-from tui.status.text.incident_summary import outage_and_recovery_us, unrebuilt_partitions_text
+from tui.status.text.incident_summary import missing_data_text, outage_and_recovery_us
 from tui.view.format import capitalized, duration
 from tui.view.text_width import center, text_width
 
 COUNTDOWN_COLUMNS: Final = 8
 _CHIP_ROLES: Final[dict[StageState, tuple[str, str]]] = {
     "finished": ("title", "done.bg"),
+    "failed": ("badge", "bad"),
     "running": ("badge", "warn"),
     "later": ("muted", "bar.bg"),
     "skipped": ("faint", ""),
@@ -163,10 +165,16 @@ def _panel_status_label(
     """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None and _undetected_failed_node(scene):
         return ["not detected yet"], "warn"
+    assessment = assess(scene.view, scene.now)
+    is_intact = assessment.is_external or not (assessment.unreadable or assessment.has_lost_data)
+    mark = f"{SETS[scene.glyphs].yes} " if is_intact else ""
+    role = "good" if is_intact else "muted"
     if incident is None:
-        return [f"{SETS[scene.glyphs].yes} idle"], "good"
+        return [f"{mark}idle"], role
+    if incident.ended and (missing := missing_data_text(incident)):
+        return [f"{fault_label(scene, incident)} · {missing}", missing], "bad"
     if incident.ended:
-        return _outcome_text_variants(scene, incident), "good" if incident.returned else "muted"
+        return _outcome_text_variants(scene, incident, mark), role if incident.returned else "muted"
     age = f"{duration(scene.now - incident.began)} ago"
     numbers = [
         str(number)
@@ -189,25 +197,23 @@ def _undetected_failed_node(scene: Scene) -> NodeId | None:
     return name
 
 
-def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
-    took, mark = duration(incident.ended - incident.began), SETS[scene.glyphs].yes
+def _outcome_text_variants(scene: Scene, incident: Incident, mark: str) -> list[str]:
+    took = duration(incident.ended - incident.began)
     if incident.false_alarm:
-        result = f"{mark} responded again after {took}"
+        result = f"{mark}responded again after {took}"
     elif incident.interrupted:
         result = f"failed again after {took}"
     elif incident.returned:
         outage, recovery = outage_and_recovery_us([incident])
-        result = f"{mark} returned after {duration(outage)}"
-        if recovery:
+        result = f"{mark}returned after {duration(outage)}"
+        if recovery and mark:
             both = f"{result}, recovered {duration(recovery)} later"
-            brief = f"{mark} recovered {duration(recovery)} after its return"
-            return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark} recovered"]
+            brief = f"{mark}recovered {duration(recovery)} after its return"
+            return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark}recovered"]
+    elif incident.removed:
+        result = f"removed after {duration(incident.stage('rebuilt').began - incident.began)}"
     else:
-        verb = "replaced" if incident.stage("rebuilt").count else "removed"
-        result = (
-            unrebuilt_partitions_text(incident)
-            or f"{verb if incident.removed else 'ended'} after {took}"
-        )
+        result = f"ended after {took}"
     return [f"{fault_label(scene, incident)} · {result}", result]
 
 
@@ -237,7 +243,7 @@ def _lay_out_stage_row(
 
     def stage_priority(index: int) -> tuple[bool, bool, int, int]:
         return (
-            states[index] == "running",
+            states[index] in ("running", "failed"),
             states[index] != "skipped",
             -abs(index - current_index),
             -index,
@@ -367,6 +373,8 @@ def _stage_captions(
         return stage_texts(scene, stage.name).captions, "faint"
     if stage.skipped:
         return (stage.waiting_on or "not needed", "skipped"), "faint"
+    if stage.missing:
+        return (" ".join(stage_count_text_and_verb(stage)), f"{stage.missing} missing"), "bad"
     if ended_before_first_poll(scene, incident, stage):
         return ("not measured", "earlier"), "muted"
     if is_end_time_unknown(stage):
@@ -375,6 +383,10 @@ def _stage_captions(
         took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
+        if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:
+            # Other panels count the hints for all nodes.
+            scope = "in all" if incident.sides else f"for {incident.subject}"
+            return (f"{amount} {scope}", f"{stage.count:,} {scope}", took), "warn"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
     if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return action.labels, "accent"

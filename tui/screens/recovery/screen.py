@@ -22,7 +22,6 @@ from tui.screens.panels.claims import (
     NO_WRITE_LOST,
     GuaranteeResult,
     check_guarantees,
-    discarded_write_count,
 )
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
@@ -40,9 +39,11 @@ from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
 from tui.screens.recovery.side_rings import netsplit_sides_with_rings, paint_ring_per_netsplit_side
 from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and_lines, paint_lines
 from tui.status.details.stage_durations import earlier_incidents_with_same_fault
+from tui.status.state.assessment import assess
 from tui.status.state.system import engine_info
-from tui.status.text.incident_summary import headline
+from tui.status.text.incident_summary import headline, missing_data_text
 from tui.view.format import counted, duration
+from tui.view.text_width import text_width
 
 FULL_WIDTH: Final = 100
 FULL_BODY_ROWS: Final = 26
@@ -131,7 +132,7 @@ def _paint_compact_layout(
     chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
     _paint_chart_panel(frame, scene, chart, incident, stages)
     glyphs = SETS[scene.glyphs]
-    measured = sorted(check_guarantees(scene), key=lambda claim: claim.mark != "no")
+    measured = sorted(check_guarantees(scene), key=_failures_first)
     legend = [[claim.symbol_and_colour(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
     inner = paint_panel(frame, rest, "Next", legend=legend)
     if not inner.width or not inner.height:
@@ -145,6 +146,10 @@ def _paint_compact_layout(
     _paint_incidents(frame, scene, history, others)
     explanation = _explanation_title_and_body(scene, incident, stages)[1]
     _paint_lines(frame, inner, _wrap_fitting_paragraphs(explanation, inner))
+
+
+def _failures_first(claim: GuaranteeResult) -> tuple[bool, bool]:
+    return claim.mark != "no", claim.mark != "open"
 
 
 def _paint_chart_panel(
@@ -259,7 +264,10 @@ def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
     guarantees take priority.
     """
     measured = check_guarantees(scene)
-    awaits_audit = scene.view.load is not None and not discarded_write_count(scene)
+    assessment = assess(scene.view, scene.now)
+    awaits_audit = scene.view.load is not None and not (
+        assessment.has_lost_data or assessment.unreachable
+    )
     if awaits_audit and all(claim.text != NO_WRITE_LOST for claim in measured):
         measured.insert(
             0, GuaranteeResult("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
@@ -268,7 +276,7 @@ def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
     status = [f"{violated} failing"] if violated else []
     inner = paint_panel(frame, box, "Checks", subtitle="measured", status=status, status_role="bad")
     if len(measured) > inner.height:
-        measured.sort(key=lambda claim: claim.mark != "no")
+        measured.sort(key=_failures_first)
     if not measured:
         _paint_lines(frame, inner, [(fit("Nothing has been measured yet.", inner.width), "faint")])
     for y, claim in enumerate(measured[: inner.height], start=inner.y):
@@ -300,7 +308,10 @@ def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incid
         frame.add_hitbox(
             box.x, y, x - box.x, 1, ScreenLink("recovery", incident.subject, at=incident.ended)
         )
-        text = headline(incident, scene.now)
-        frame.text(
-            x + 2, y, truncate_at_comma(text, box.right - x - 2), "" if incident.ended else "warn"
-        )
+        text, room = headline(incident, scene.now), box.right - x - 2
+        brief = fault_label(scene, incident)
+        if incident.ended and incident.missing_partitions:
+            brief = missing_data_text(incident)
+        if text_width(text.partition(", ")[0]) > room:
+            text = brief
+        frame.text(x + 2, y, truncate_at_comma(text, room), "" if incident.ended else "warn")

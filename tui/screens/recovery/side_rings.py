@@ -20,17 +20,17 @@ from tui.screens.panels.cluster_picture import (
     ring_segments_and_legend,
 )
 from tui.screens.panels.ring_state import ring_state
-from tui.screens.recovery.sides import describe_netsplit_side, paint_lines
-from tui.status.state.placement import partitions_by_node, ring_health_on_netsplit_side
-from tui.status.state.sides import NetsplitSide, network_sides
+from tui.screens.recovery.sides import assessed_sides, describe_netsplit_side, paint_lines
+from tui.status.state.assessment import Side
+from tui.status.state.placement import partitions_by_node
 from tui.view.format import join_spaced
 
 _SIDES_MAX: Final = 3
 
 
-def netsplit_sides_with_rings(scene: Scene) -> list[tuple[NetsplitSide, RingTable]]:
+def netsplit_sides_with_rings(scene: Scene) -> list[tuple[Side, RingTable]]:
     """Return the sides of a split with their rings, or nothing if they can't all be drawn."""
-    sides = network_sides(scene.view, scene.now) if ring_state(scene).has_ring else []
+    sides = assessed_sides(scene) if ring_state(scene).has_ring else []
     rings = [(side, side.ring) for side in sides if side.ring is not None]
     return rings if len(rings) == len(sides) <= _SIDES_MAX else []
 
@@ -42,10 +42,8 @@ def paint_ring_per_netsplit_side(frame: Frame, scene: Scene, box: Box) -> None:
         _paint_netsplit_side(frame, scene, panel, side, ring)
 
 
-def _paint_netsplit_side(
-    frame: Frame, scene: Scene, box: Box, side: NetsplitSide, ring: RingTable
-) -> None:
-    health = ring_health_on_netsplit_side(scene.view, ring, side.nodes)
+def _paint_netsplit_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTable) -> None:
+    health = side.health
     shaped = needs_monochrome(scene)
     legend = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]

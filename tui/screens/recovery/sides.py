@@ -11,32 +11,37 @@ from tui.draw.panel import Box, TextVariants, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.health.rooms import check_rooms
-from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import Service, Side, assess
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import partitions_by_node
-from tui.status.state.sides import NetsplitSide, Service, network_sides
 from tui.status.state.system import engine_info
 from tui.view.format import counted, join_spaced
 
 _REJECTIONS: Final[dict[Service, str]] = {"no-quorum": "no quorum", "no-master": "no master"}
 
 
-def _describe_side_ring_writes_hints(scene: Scene, side: NetsplitSide) -> tuple[str, str, str]:
+def assessed_sides(scene: Scene) -> tuple[Side, ...]:
+    """Return the sides of a split. An external system has none, because it has its own rules."""
+    assessment = assess(scene.view, scene.now)
+    if assessment.is_external or not assessment.is_split:
+        return ()
+    return assessment.sides
+
+
+def _describe_side_ring_writes_hints(scene: Scene, side: Side) -> tuple[str, str, str]:
     """Describe a side's ring or master, what the side accepts, and the hints that it holds."""
-    service = "accepts writes" if side.service == "writes" else "rejects writes"
+    service = "accepts writes"
+    if not side.writable:
+        service = "rejects writes"
+    elif len(side.writable) < len(side.holders):
+        service = "accepts some writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
         return f"master {side.master}" if side.master else "no master", service, ""
-    others = {*member_agreement(scene.view, scene.now).observers} - {*side.nodes}
-    age = "new" if others.isdisjoint(side.ring.members) else "old"
-    return f"{age} ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
+    return f"ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
 
 
 def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
     """Describe all sides in one row, in several lengths."""
-    sides = [
-        (s, _describe_side_ring_writes_hints(scene, s))
-        for s in network_sides(scene.view, scene.now)
-    ]
+    sides = [(s, _describe_side_ring_writes_hints(scene, s)) for s in assessed_sides(scene)]
     forms = (0, 1, 2), (0, 2), (2,)
     return [
         f" {SETS[scene.glyphs].upright} ".join(
@@ -48,7 +53,7 @@ def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
     ]
 
 
-def describe_netsplit_side(scene: Scene, side: NetsplitSide) -> list[StyledVariants]:
+def describe_netsplit_side(scene: Scene, side: Side) -> list[StyledVariants]:
     """Describe one side in up to three rows."""
     view, (ring, service, hints) = scene.view, _describe_side_ring_writes_hints(scene, side)
     if side.service != "writes" and _REJECTIONS[side.service] != ring:
@@ -59,10 +64,9 @@ def describe_netsplit_side(scene: Scene, side: NetsplitSide) -> list[StyledVaria
     title, served = f"{join_spaced(side.nodes)}: {ring}", ([f"  {attempts}", f"  {service}"], "")
     if not hints or side.ring is None:
         return [([title], "title"), served]
-    owned = partitions_by_node(side.ring)
-    stored = len({p for name in side.nodes for p in owned.get(name, ())})
+    stored = sum(bool(holders) for holders in side.holders)
     titles = [f"{title} nodes, {stored} of {side.ring.partitions} partitions here", title]
-    held = [f"  holds {hints} for the other side", f"  holds {hints}"]
+    held = [f"  holds {hints} for unreachable nodes", f"  holds {hints}"]
     return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
 
 
@@ -99,7 +103,7 @@ def netsplit_title_and_lines(
     scene: Scene, incident: Incident | None
 ) -> tuple[str, list[StyledVariants]]:
     """Return the title and the rows that describe a current split, or the merge after a split."""
-    if sides := network_sides(scene.view, scene.now):
+    if sides := assessed_sides(scene):
         lines = [line for side in sides for line in describe_netsplit_side(scene, side)]
         if rooms := len(check_rooms(scene.view, scene.now).duplicated):
             lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))

@@ -19,6 +19,7 @@ from tui.screens.panels.ring_state import (
     shorten,
 )
 from tui.screens.panels.wrapping import wrap
+from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
     PartitionLocation,
@@ -252,6 +253,9 @@ def _describe_partition_state(
     subject = f"{with_verb(down, 'is', 'are')} down"
     if ring.led:
         return _describe_slot_state(ring, location, down)
+    assessment = assess(scene.view, scene.now)
+    if location.partition in assessment.unreachable and not assessment.is_external:
+        return ["No running replica has this partition's data.", "The data is missing."], "bad"
     if not state.has_ring:
         if down:
             return [f"{subject}."], "warn"
@@ -265,8 +269,9 @@ def _describe_partition_state(
             return [f"{short} The sides can diverge until the split heals.", short], "warn"
         return [f"{short} They can diverge until it heals.", short], "warn"
     if state.membership.network_groups:
-        short = "The replicas are on one side."
-        return [f"{short} Fallbacks serve the other side.", short], "warn"
+        return ["The replicas are on one side."], "warn"
+    if not any(location.partition in side.writable for side in assessment.sides):
+        return ["Too few nodes can store a write."], "bad"
     if active := list(down_owner_by_fallback_node(state, location)):
         keeps = with_verb(active, "keeps", "keep")
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."

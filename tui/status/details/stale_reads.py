@@ -71,8 +71,10 @@ def _find_fallback_nodes(operation: KeyOperation, view: ClusterView) -> tuple[No
 def _find_stale_cause(read: KeyOperation, write: KeyOperation, view: ClusterView) -> StaleCause:
     if not {*read.replicas}.isdisjoint(write.replicas):
         return "lost"
-    if architecture_of(view) != "masterless":
+    if architecture_of(view) == "failover":
         return "other-master"
+    if architecture_of(view) in ("single", "majority"):
+        return "lost"
     ring = node.ring if (node := view.nodes.get(read.node)) else None
     if ring and not write.fallbacks and {*ring.members}.isdisjoint(write.replicas):
         return "left-ring"

@@ -47,8 +47,8 @@ _TERMS: Final[dict[str, MessageLabels]] = {
         "read", "Quorum read",
         "{source} requests the version that {target} stores.", "Comparing several replicas reveals a stale one."),
     "replicavalue": _reply_labels(
-        "value|val", "Quorum read",
-        "{source} returns its version to {target}.", "The coordinator keeps the newest version, or all concurrent ones."),
+        "reply|res", "Quorum read",
+        "{source} returns its version, if it has one, to {target}.", "The coordinator keeps the newest version, or all concurrent ones."),
     "ping": _request_labels(
         "ping", "Probe",
         "{source} probes {target} to check that it is alive.", "Every node probes the other members in turn."),

@@ -75,6 +75,8 @@ class SequenceDiagram(Struct, frozen=True):
     """The part that each node plays, such as "coordinator". It includes replicas that were down."""
     senders: frozenset[NodeId]
     """The nodes that reported a step, and so were running."""
+    participants: frozenset[NodeId] = frozenset()
+    """The nodes that are known to have taken part, even if their messages weren't traced."""
 
 
 _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
@@ -103,7 +105,7 @@ def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> Sequen
     phrase, sentence = STALE_CAUSES[read.missed.cause]
     labels = {
         "decision": (f"✕ stale: {phrase}", "✕ stale read", "✕ stale"),
-        "reply": ("stale value", "stale"),
+        "reply": ("stale value", "stale") if read.values else ("not found", "absent"),
     }
     text = (describe_missed_write(read), sentence)
     rows = (
@@ -123,7 +125,12 @@ def _build_diagram(
     else:
         operation = _OperationRowBuilder(trace, architecture)
         rows, roles = tuple(operation.build_rows()), operation.node_roles()
-    return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in trace.steps))
+    participants = set(trace.participants)
+    for step in trace.steps:
+        if isinstance(step.fact.payload, OperationFinished):
+            participants.update(step.fact.payload.replicas)
+    senders = frozenset(step.fact.node for step in trace.steps)
+    return SequenceDiagram(rows, roles, senders, frozenset(participants))
 
 
 def has_client_request(trace: CausalTrace) -> bool:
@@ -330,7 +337,9 @@ class _OperationRowBuilder:
             text += (
                 "A fallback counts in place of an unavailable replica, so a read might miss the newest write.",
             )
-            labels = (f"◇ sloppy quorum: {count}", "◇ quorum")
+            # A read can query more nodes than its quorum, in case they store a hint for the key.
+            size = "" if result.kind == "get" else f": {count}"
+            labels = (f"◇ sloppy quorum{size}", "◇ quorum")
             return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
         if fact.node in result.replicas:
             text += (
@@ -343,13 +352,13 @@ class _OperationRowBuilder:
         self, fact: Fact, result: OperationFinished
     ) -> Iterator[SequenceRow]:
         """Yield a diagram note about replicas that are missing from the trace. These are replicas
-        that the master lists in its result, but to which no traced request was sent.
+        that the coordinator lists in its result, but to which no traced request was sent.
         """
         relays = (*_FORWARDS, *_RESULTS)
         reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
         reached |= self._workers
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
-        if self._architecture == "masterless" or not missing:
+        if not missing:
             return
         text = (
             f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",

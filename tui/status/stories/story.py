@@ -33,6 +33,7 @@ from cluster.facts import (
 from cluster.values.members import MemberState, NodeId
 from tui.status.stories.trace_index import TraceIndex, suspected_member
 from tui.view.memo import IdentityCache
+from tui.view.message_rates import message_family_of
 
 LATE_US: Final = 400_000
 """Microseconds after which a message with no reported arrival is presumed lost."""
@@ -235,15 +236,24 @@ _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
 def _root_and_caused_facts(index: TraceIndex, root: Fact) -> list[Fact]:
     """Return an event and all events that it caused, directly or indirectly. The search is breadth
     first, so that the size limit drops only the later effects.
+
+    If the event is a message, only messages of its family are followed. For example, a probe can
+    carry news that starts a partition transfer, but the transfer isn't a part of the probe.
     """
     facts = {root.id: root}
     pending = deque([root])
     while pending and len(facts) < 4 * STEPS_MAX:
         for effect in index.effects(pending.popleft()):
-            if effect.id not in facts:
+            if effect.id not in facts and not _starts_other_exchange(root, effect):
                 facts[effect.id] = effect
                 pending.append(effect)
     return list(facts.values())
+
+
+def _starts_other_exchange(root: Fact, effect: Fact) -> bool:
+    if not isinstance(root.payload, MessageSent) or not isinstance(effect.payload, MessageSent):
+        return False
+    return message_family_of(effect.payload.kind) != message_family_of(root.payload.kind)
 
 
 def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:

@@ -124,6 +124,23 @@ def reflects_current_state(trace: CausalTrace, view: ClusterView) -> bool:
     return max(changes, default=0) <= trace.began
 
 
+def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
+    """Return a label such as "before the split" if a fault has begun or ended since a trace began.
+    Return an empty string otherwise.
+    """
+    for incident in reversed(view.incidents):
+        if trace.began < incident.began <= now and incident.confirmed:
+            return "before the split" if incident.sides else "before the fault"
+    for mark in reversed(view.marks):
+        if not trace.began < mark.at <= now:
+            continue
+        if mark.kind == "heal":
+            return "before the repair"
+        if mark.kind == "fault":  # This includes harmless commands, such as adding a node.
+            return "before the change"
+    return ""
+
+
 def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
     it any more.

@@ -56,7 +56,7 @@ class _MergedLineTemplates(NamedTuple):
     brief: str = ""
     """A shorter sentence with the field `subjects`, for a row in which no other variant fits."""
     repeats: bool = False
-    """Whether the line can recur throughout a fault, so that one row counts all its occurrences."""
+    """Whether the line can recur throughout a fault, so that one row stands for all its occurrences."""
 
 
 _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
@@ -103,6 +103,7 @@ _OWN_ACTIONS: Final = {
     "fault.end.pause": "You resumed {}",
 }
 _ACCUSATIONS: Final = ("probe", "suspect", "confirmed", "dead")
+_STATE_CHANGES: Final = ("suspect", "dead", "removed", "alive", "rejoined")
 _UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
     **dict.fromkeys(("alive", "rejoined"), _ACCUSATIONS),
     **dict.fromkeys(("dead", "removed"), ("alive", "rejoined")),
@@ -179,11 +180,21 @@ def _group_same_event_lines(lines: Iterable[EventLine]) -> list[list[EventLine]]
 def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[EventLine]]:
     """Merge groups of log lines that differ only in the node that they are about. For example,
     reports that the same nodes suspect n3 and n4 become one group.
+
+    A row shows the time of its first line. A change of state is therefore never merged into a row
+    that began before the node's previous change.
     """
     merged: list[list[EventLine]] = []
     growing: dict[tuple[str, int, frozenset[NodeId]], list[EventLine]] = {}
+    changed_at: dict[NodeId, TimeUs] = {}
     for group in groups:
         first = group[0]
+        previous_change = 0
+        if first.kind in _STATE_CHANGES:
+            previous_change = changed_at.get(first.subject, 0)
+            changed_at[first.subject] = first.at
+        if first.kind == "ring":  # That ring still has the nodes that are removed later.
+            growing = {k: g for k, g in growing.items() if k[0] != "removed"}
         if first.kind.startswith("fault."):
             growing.clear()
         if first.kind in ("dead", "removed"):
@@ -192,6 +203,7 @@ def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[Event
         earlier = growing.get(key)
         if (
             earlier is not None
+            and previous_change <= earlier[0].at
             and group[-1].at - earlier[0].at <= MERGE_US
             and all(line.subject != first.subject for line in earlier)
         ):
@@ -231,7 +243,7 @@ def _merged_text_variants(
         return joined(reporters, limit)
 
     if summary.repeats and len(lines) > 1:
-        template += f" {len(lines):,} times"
+        template += " repeatedly"  # The log limits the rate of these lines, so it has no count.
     texts = (
         template.format(
             nodes=reporter_names(most_reporters),

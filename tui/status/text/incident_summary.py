@@ -84,16 +84,18 @@ def headline(incident: Incident, now: int) -> str:
 
 def format_stage_item_count(stage: IncidentStage) -> str:
     """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
+    if stage.missing:
+        return f"{counted(stage.missing, 'partition')} missing"
     if not stage.count or stage.name not in _COUNT_LABELS:
         return ""
     return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
 
 
-def unrebuilt_partitions_text(incident: Incident) -> str:
-    """Describe the partitions that had no replica to copy from, or return an empty string."""
-    return (
-        f"{counted(len(incident.stranded), 'partition')} not rebuilt" if incident.stranded else ""
-    )
+def missing_data_text(incident: Incident) -> str:
+    """Describe the partitions that a recovery didn't restore, or return an empty string."""
+    if not incident.missing_partitions:
+        return ""
+    return f"{counted(incident.missing_partitions, 'partition')} missing"
 
 
 def detection_time_us(incident: Incident) -> int:
@@ -123,19 +125,24 @@ def summary(incident: Incident, now: int) -> str:
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
         return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
-    parts: list[str] = []
+    missing = missing_data_text(incident)
+    parts = [missing]  # A narrow list drops the last parts.
     if declared := time_to_declare_dead_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
-        parts.append(format_stage_item_count(incident.stage("rebuilt")))
-        parts.append(unrebuilt_partitions_text(incident))
-        parts.append(f"removed from the ring after {total}")
+        if not missing:
+            parts.append(format_stage_item_count(incident.stage("rebuilt")))
+        if incident.removed:
+            removal = duration(incident.stage("rebuilt").began - incident.began)
+            parts.append(f"removed from the ring after {removal}")
+        else:
+            parts.append(f"ended after {total}")
     elif incident.interrupted:
         parts.append(f"rejoined and failed again after {total}")
     else:
         away, recovery = outage_and_recovery_us([incident])
         parts.append(f"returned after {duration(away)}")
         parts += hint_outcome_texts([incident])
-        if recovery and incident.stage("one view").ended:
+        if recovery and not missing and incident.stage("one view").ended:
             parts.append(f"recovered after another {duration(recovery)}")
     return ", ".join(part for part in parts if part)

@@ -53,7 +53,7 @@ def test_failures_that_recur_during_a_fault_share_one_row() -> None:
         for age in (9, 6, 3)
     )
     scene = replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=lines))
-    assert "Read attempts on n1 failed 3 times" in text(scene, 120)
+    assert "Read attempts on n1 failed repeatedly" in text(scene, 120)
 
 
 def panel(scene: Scene, rows: int) -> list[str]:

@@ -196,12 +196,20 @@ def test_panel_lights_one_row_after_another_and_all_with_reduced_motion() -> Non
 
 
 def test_cluster_picture_gets_the_requests_that_have_played() -> None:
-    assert visible_message_arrows(playing(put(0), 1)) == ()
+    calm = replace(put(0), view=replace(put(0).view, marks=(), incidents=()))
+    assert visible_message_arrows(playing(calm, 1)) == ()
     second = diagram_of(put(0)).rows[1]
-    (arrow,) = visible_message_arrows(playing(put(0), 2))
+    (arrow,) = visible_message_arrows(playing(calm, 2))
     assert (arrow.source, arrow.target) == (second.source, second.target)
     assert highlighted_key(playing(put(0), 2)) == KEY.decode()
     assert highlighted_key(replace(put(0), followed_key="cat")) == "cat"
+
+
+@pytest.mark.wording
+def test_write_from_before_a_fault_says_so_and_is_not_drawn_on_the_ring() -> None:
+    scene = playing(put(0), 2)
+    assert visible_message_arrows(scene) == ()
+    assert "before the fault" in panel(scene).lines()[0]
 
 
 def test_source_without_a_trace_shows_a_row_for_each_reporting_node() -> None:

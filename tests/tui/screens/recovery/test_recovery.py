@@ -181,8 +181,8 @@ def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
     at = split_story()[-1].at
     shown = text(paint(scene_at(at, split_story), 120, 50))
     assert "Other incidents" not in shown
-    assert "n1 n2: old ring of 5 nodes" in shown
-    assert "n3 n4 n5: old ring of 5 nodes" in shown
+    assert "n1 n2: ring of 5 nodes" in shown
+    assert "n3 n4 n5: ring of 5 nodes" in shown
 
 
 def test_long_note_is_truncated_at_a_comma() -> None:

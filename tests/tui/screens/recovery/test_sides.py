@@ -22,8 +22,9 @@ from tui.screens.panels.cluster_picture import node_boxes
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.screens.recovery.side_rings import netsplit_sides_with_rings
 from tui.screens.registry import paint_screen
-from tui.status.state.placement import Health, ring_health_on_netsplit_side
-from tui.status.state.sides import links_cut_one_way, network_sides
+from tui.status.state.assessment import assess
+from tui.status.state.placement import Health
+from tui.status.state.sides import links_cut_one_way
 
 
 def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
@@ -31,10 +32,7 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
     n2 from their ring.
     """
     minority, majority = netsplit_sides_with_rings(scene)
-    healths = [
-        ring_health_on_netsplit_side(scene.view, ring, side.nodes)
-        for side, ring in (minority, majority)
-    ]
+    healths = [side.health for side, _ in (minority, majority)]
     assert [{*health.partitions} for health in healths] == [
         {Health.DEGRADED, Health.CRITICAL},
         {Health.FULL},
@@ -63,7 +61,7 @@ def test_sides_and_their_merge_match_the_simulation() -> None:
     for name in ("n1", "n3"):
         run.world.ask(name, PutRequest(b"cat", name.encode(), "text/plain", {}), lambda _: None)
     scene = next(scene for scene in scenes if run.elapsed_s > 12.5)
-    minority, majority = network_sides(scene.view, scene.now)
+    minority, majority = assess(scene.view, scene.now).sides
     assert [len(side.ring.members) for side in (minority, majority) if side.ring] == [5, 3]
     assert minority.hints == sum(run.truth().running[name].hints for name in minority.nodes) > 0
     assert_screens_use_the_ring_of_each_side(scene)

@@ -62,9 +62,9 @@ def test_hints_for_the_other_side_wait_for_reconnection() -> None:
 def test_overview_and_matrix_report_the_same_split() -> None:
     scene = Scene(split(), AT)
     (claim,) = (c for c in check_guarantees(scene) if c.text == "Nodes agree on membership")
-    assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
+    assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 2 | 3")
     lines = "\n".join(matrix.paint(scene, 120, 36).lines())
-    assert "split: n3 n4 n5 | n1 n2" in lines
+    assert "split: n1 n2 | n3 n4 n5" in lines
 
 
 def test_a_disagreement_names_all_that_are_cut_off() -> None:

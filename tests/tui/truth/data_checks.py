@@ -1,0 +1,184 @@
+"""Compares what the screens say about reads, writes and lost data with the disks and with real
+requests. Each check yields a message for every false statement in one frame.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_counts
+from tests.tui.truth.scenario_run import Observation, ScenarioRun
+from tests.tui.truth.scenarios import Scenario
+from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
+from tui.screens.panels.cluster_picture import summarise_cluster
+from tui.screens.panels.forecast import RECONNECTED, upcoming_events
+from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
+from tui.status.health.cluster_state import cluster_state
+from tui.status.health.verdict import brief_verdict
+from tui.status.state.assessment import assess
+
+_ABOUT_DATA: Final = re.compile(r"[Qq]uorum|data|readable")
+
+
+def _node_names(text: str) -> set[str]:
+    return set(re.findall(r"\bn\d+\b", text))
+
+
+def _ticked_checks(seen: Observation) -> list[str]:
+    return [claim.text for claim in check_guarantees(seen.scene) if claim.mark == "yes"]
+
+
+def missing_data(run: ScenarioRun, seen: Observation) -> Faults:
+    if not seen.missing:
+        return
+    fact = f"no running node has partitions {sorted(seen.missing)}"
+    for text in _ticked_checks(seen):
+        if text == NO_WRITE_LOST or _ABOUT_DATA.search(text):
+            yield f"{text!r} is ticked, but {fact}"
+    if cluster_state(seen.scene.view, seen.scene.now) == "HEALTHY":
+        yield f"the badge is HEALTHY, but {fact}"
+    summary = summarise_cluster(seen.scene)
+    if summary.status_role == "good":
+        yield f"the picture's status is green, but {fact}"
+    if summary.arcs and any(summary.arcs[p].role != "bad" for p in seen.missing):
+        yield f"the ring isn't red, but {fact}"
+    if run.scenario.architecture == "primary" and "replicas rebuilt" in seen.recovery_tab:
+        yield f"replicas are called rebuilt, but {fact}"
+
+
+def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
+    """Check the stages that have ended since the previous frame."""
+    previous, incident = run.observations[-2], displayed_incident(seen.scene)
+    if incident is None:
+        return
+    missing = seen.missing & previous.missing
+    earlier = [each for each in run.observations if each.scene.now <= incident.began][-1]
+    own = {p for p in missing if not earlier.holders[p].isdisjoint(incident.subjects)}
+    for stage in incident_stages(seen.scene, incident):
+        if stage.ended <= previous.scene.now or stage_state(stage) != "finished":
+            continue
+        if (stage.name == "rebuilt" and own) or (stage.name == "one view" and missing):
+            yield f"{stage.name!r} is ticked, but no running node has {sorted(missing)}"
+
+
+def unreadable_writes(_run: ScenarioRun, seen: Observation) -> Faults:
+    claims = check_guarantees(seen.scene)
+    if any(claim.text == NO_WRITE_LOST and claim.mark == "no" for claim in claims):
+        for text in filter(_ABOUT_DATA.search, _ticked_checks(seen)):
+            yield f"{text!r} is ticked, but acknowledged writes are unreadable"
+
+
+def finished_incidents(run: ScenarioRun, seen: Observation) -> Faults:
+    """Check that only the return of its node changes a finished incident."""
+    before = run.observations[-2].scene
+    current = {(i.subject, i.began, i.fault): i for i in seen.scene.view.incidents}
+    for old in before.view.incidents:
+        new = current.get((old.subject, old.began, old.fault))
+        if not old.ended or (not old.stage("back").began and old.subject in seen.running):
+            continue
+        if old != new or incident_stages(before, old) != incident_stages(seen.scene, new):
+            yield f"the finished incident of {old.subject} has changed"
+
+
+def explanations(run: ScenarioRun, seen: Observation) -> Faults:
+    if (
+        "Fallback nodes store" in seen.recovery_tab
+        and len(run.world.hosts) <= run.scenario.replicas
+    ):
+        yield "fallback nodes are said to store writes, but every node is a replica"
+    for event in upcoming_events(seen.scene):
+        if event.when == RECONNECTED and _node_names(event.what) - seen.running:
+            yield f"a reconnection doesn't help a stopped node, but: {event.text}"
+    for line in seen.recovery_tab.splitlines():
+        if re.search(r"\w…", line):
+            yield f"a word is cut off: {' '.join(line.split())}"
+
+
+def one_value_per_quantity(_run: ScenarioRun, seen: Observation) -> Faults:
+    incident, text = displayed_incident(seen.scene), seen.recovery_tab.replace(",", "")
+    total = re.search(r"(\d+) (?:hints )?(?:so far|in all)", text)
+    held = [int(count) for count in re.findall(r"holds (\d+) hints? for", text)]
+    is_complete = len(held) == len(assess(seen.scene.view, seen.scene.now).sides)
+    if incident and incident.sides and total and is_complete and int(total[1]) != sum(held):
+        yield f"the sides hold {held} hints, but the stage says {total[0]}"
+    summary = summarise_cluster(seen.scene)
+    for entry in summary.entries:
+        title = re.fullmatch(rf"\S (\d+) {entry.short}", summary.status[-1])
+        if title and int(title[1]) != entry.partitions:
+            yield f"the ring's title says {title[0]}, but its legend says {entry.partitions}"
+
+
+def reads(run: ScenarioRun, seen: Observation) -> Faults:
+    unread = run.partitions.difference(*(each.read for each in run.requests.values()))
+    for text in filter(_ABOUT_DATA.search, _ticked_checks(seen)):
+        if unread:
+            yield f"{text!r} is ticked, but no side can read {sorted(unread)}"
+
+
+def sides(run: ScenarioRun, seen: Observation) -> Faults:
+    """Check the partitions that the Sides and Checks panels call readable and writable."""
+    for side in assess(seen.scene.view, seen.scene.now).sides:
+        requests = run.requests.get(frozenset(side.nodes))
+        if requests is None:
+            yield f"the side {side.nodes} doesn't exist"
+            continue
+        for verb, shown, real in (
+            ("read", side.readable, requests.read),
+            ("write", side.writable, requests.written),
+        ):
+            if shown - real:
+                yield f"failed to {verb} {sorted(shown - real)} through {requests.node}"
+            if real - shown:
+                yield f"unexpectedly able to {verb} {sorted(real - shown)} through {requests.node}"
+
+
+def verdict(run: ScenarioRun, seen: Observation) -> Faults:
+    view, now = seen.scene.view, seen.scene.now
+    text = brief_verdict(view, now, 120).text
+    failing = {name for side, each in run.requests.items() if not each.written for name in side}
+    if failing and cluster_state(view, now) == "HEALTHY":
+        yield f"the badge is HEALTHY, but writes through {sorted(failing)} fail"
+    if failing and re.search(r"(?:[Bb]oth|[Aa]ll) sides accept writes", text):
+        yield f"writes through {sorted(failing)} fail, but the verdict says: {text}"
+    # The subjects of the sentences that say who rejects requests.
+    subjects = re.findall(r"(?:^|\. )((?:n\d+,? (?:and )?)+)[^.]*?rejects? ", text)
+    blamed = _node_names(" ".join(subjects))
+    if blamed - failing:
+        yield f"writes through {sorted(blamed - failing)} succeed, but the verdict says: {text}"
+    if blamed and blamed != failing == seen.running:
+        yield f"every write fails, but the verdict says: {text}"
+
+
+FRAME_CHECKS: Final = (
+    missing_data,
+    ticked_stages,
+    unreadable_writes,
+    finished_incidents,
+    explanations,
+    one_value_per_quantity,
+)
+REQUEST_CHECKS: Final = (reads, sides, verdict)
+
+
+def _check_frame(run: ScenarioRun) -> Faults:
+    before, seen = run.observations[-2:]
+    for check in (node_states, replica_counts, hint_counts):
+        yield from check(run, seen.scene)
+    for check in FRAME_CHECKS:
+        yield from check(run, seen)
+    if run.requests:
+        for check in REQUEST_CHECKS:
+            # The requests ran between two frames, so either frame may describe them.
+            if any(check(run, before)):
+                yield from check(run, seen)
+
+
+def false_statements_in(scenario: Scenario) -> list[str]:
+    """Play a scenario, and return the first false statement of each kind."""
+    run = ScenarioRun(scenario)
+    found: dict[str, str] = {}
+    for _ in run.scenes():
+        for text in _check_frame(run):
+            found.setdefault(re.sub(r"\d+", "", text)[:30], f"at {run.elapsed_s} s: {text}")
+    return list(found.values())
