@@ -157,17 +157,21 @@ class Reads:
         if op.answered:
             return
         if self._has_quorum(op) and not (op.saw_incomplete_replica and op.pending):
-            if not (op.all_owners and self._is_waiting_for_owner(op)):
+            if not self._is_waiting_beyond_quorum(op):
                 self._finish_with_quorum(op)
         elif not op.pending:
             self._query_next_replica(op)
             if not op.pending and not op.answered:
                 self._fail(op)
 
-    def _is_waiting_for_owner(self, op: Operation) -> bool:
-        """Return whether a read is still waiting for one of the key's owners. An owner that has
-        timed out doesn't count.
+    def _is_waiting_beyond_quorum(self, op: Operation) -> bool:
+        """Return whether a read that has a quorum still needs the response of another node. A node
+        that has timed out or disconnected doesn't count.
         """
+        if op.saw_incomplete_replica:
+            return not op.replaced.issuperset(op.pending)
+        if not op.all_owners:
+            return False
         owners = self._placement.ring.owners[op.partition]
         return any(node in op.pending and node not in op.replaced for node in owners)
 
@@ -260,10 +264,10 @@ class Reads:
         counts.
         """
         op.replaced.add(unresponsive_node)
-        if self._has_quorum(op) and not op.answered:
-            self._finish_with_quorum(op)
-        else:
+        if op.answered or not self._has_quorum(op):
             self._query_next_replica(op)
+        elif not self._is_waiting_beyond_quorum(op):
+            self._finish_with_quorum(op)
 
     def handle_timeout(self, op: Operation) -> None:
         """Finish or fail a read whose deadline has passed."""
