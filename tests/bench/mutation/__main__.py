@@ -1,0 +1,102 @@
+"""Changes random conditions in the protocol code, and counts the changes that the tests catch.
+
+    python -m tests.bench.mutation [--seed 1] [--count 100] [--source PATH ...] [--tests PATH ...]
+
+The changes exist only in memory. docs/contributing/testing.md describes the method.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+from typing import Final, get_args
+
+import pytest
+
+from tests.bench.mutation.changes import Change, Kind, Switches, find_changes
+from tests.bench.mutation.runner import Runner
+
+TESTS_BY_SOURCE: Final = {
+    "cluster/membership": "tests/membership",
+    "cluster/store": "tests/store",
+    "cluster/masters": "tests/masters",
+    "cluster/sim/stepping/gate.py": "tests/sim/stepping",
+    "tui/status/state/requirements.py": "tests/tui/status/state/test_requirements.py",
+    "tui/routes": "tests/tui/routes",
+}
+
+
+def build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.mutation")
+    parser.add_argument("--seed", type=int, default=1, help="Seed of the draw (default: 1)")
+    parser.add_argument("--count", type=int, default=100, help="Number of changes (default: 100)")
+    parser.add_argument(
+        "--source",
+        nargs="+",
+        default=list(TESTS_BY_SOURCE),
+        metavar="PATH",
+        help="Files or directories to change (default: the protocol code)",
+    )
+    parser.add_argument(
+        "--tests",
+        nargs="+",
+        default=list(TESTS_BY_SOURCE.values()),
+        metavar="PATH",
+        help="Tests to run (default: the quick tests of the protocol code)",
+    )
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        metavar="CHANGE",
+        help="Changes to test instead of a draw, as FILE:LINE:COLUMN:KIND",
+    )
+    return parser
+
+
+def select_changes(options: argparse.Namespace) -> list[Change]:
+    """Return the changes to test. Raises ValueError if the options are invalid."""
+    files: set[Path] = set()
+    for source in map(Path, options.source):
+        if source.is_dir():
+            files.update(source.rglob("*.py"))
+        elif source.is_file() and source.suffix == ".py":
+            files.add(source)
+        else:
+            raise ValueError(f"{source} is not a Python file or a directory")
+    possible = [change for path in sorted(files) for change in find_changes(path)]
+    if options.only:
+        names = set(options.only)
+        if unknown := names - {change.name for change in possible}:
+            raise ValueError(f"there is no change {min(unknown)}")
+        return [change for change in possible if change.name in names]
+    if not 0 < options.count <= len(possible):
+        raise ValueError(f"cannot draw {options.count} of {len(possible)} possible changes")
+    print(f"Seed {options.seed} draws {options.count} of {len(possible)} possible changes.")
+    return sorted(Random(options.seed).sample(possible, options.count))
+
+
+def main() -> int:
+    parser = build_parser()
+    options = parser.parse_args()
+    try:
+        switches = Switches(select_changes(options))
+    except ValueError as error:
+        parser.error(str(error))
+    switches.install()
+    runner = Runner(switches)
+    with TemporaryDirectory() as scratch:
+        status = pytest.main([*options.tests, "-qq", f"--basetemp={scratch}/tests"], [runner])
+    if status:
+        return status
+    for kind in get_args(Kind):
+        results = [caught for change, caught in runner.caught.items() if change.kind == kind]
+        print(f"{kind}: {sum(results)} of {len(results)}")
+    print(f"The tests caught {sum(runner.caught.values())} of {len(runner.caught)} changes.")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

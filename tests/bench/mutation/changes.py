@@ -1,0 +1,153 @@
+"""Finds the possible changes to the conditions in a source file, and compiles them as switches."""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import operator
+from collections.abc import Iterator, Sequence
+from importlib.machinery import SourceFileLoader
+from pathlib import Path
+from types import CodeType
+from typing import Any, Final, Literal, NamedTuple
+
+Kind = Literal["true", "false", "negated", "boundary"]
+Span = tuple[int, int, int | None, int | None]
+
+BOUNDARIES: Final = {
+    "Lt": (operator.lt, operator.le),
+    "LtE": (operator.le, operator.lt),
+    "Gt": (operator.gt, operator.ge),
+    "GtE": (operator.ge, operator.gt),
+}
+"""The original and the changed operator of each ordering comparison."""
+SWITCHES_NAME: Final = "_mutation_switches"
+
+
+class Change(NamedTuple):
+    """One change to one condition. Each operand of `and` and `or` is a separate condition."""
+
+    path: Path
+    span: Span
+    kind: Kind
+    condition: str
+
+    @property
+    def name(self) -> str:
+        return f"{self.path}:{self.span[0]}:{self.span[1]}:{self.kind}"
+
+
+def find_changes(path: Path) -> list[Change]:
+    """Return every possible change to the functions in a file, in source order."""
+    changes: set[Change] = set()
+    for function in ast.walk(ast.parse(path.read_bytes())):
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        for expression in _boolean_expressions(function):
+            for condition in _operands(expression):
+                for kind in _kinds(condition):
+                    changes.add(Change(path, _span(condition), kind, ast.unparse(condition)))
+    return sorted(changes)
+
+
+def _boolean_expressions(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[ast.expr]:
+    returns_bool = isinstance(function.returns, ast.Name) and function.returns.id == "bool"
+    for node in ast.walk(function):
+        match node:
+            case ast.If() | ast.While() | ast.IfExp():
+                yield node.test
+            case ast.comprehension():
+                yield from node.ifs
+            case ast.Compare() | ast.UnaryOp(op=ast.Not()) | ast.BoolOp(op=ast.And()):
+                yield node
+            case ast.BoolOp():  # An `or` without a test only selects a default value.
+                if any(isinstance(v, ast.Compare | ast.UnaryOp | ast.BoolOp) for v in node.values):
+                    yield node
+            case ast.Return(value=ast.expr() as value) if returns_bool:
+                yield value
+
+
+def _operands(expression: ast.expr) -> Iterator[ast.expr]:
+    if isinstance(expression, ast.BoolOp):
+        for value in expression.values:
+            yield from _operands(value)
+    elif isinstance(expression, ast.UnaryOp) and isinstance(expression.op, ast.Not):
+        yield from _operands(expression.operand)
+    elif not isinstance(expression, ast.Constant):
+        yield expression
+
+
+def _kinds(condition: ast.expr) -> Iterator[Kind]:
+    yield from ("true", "false", "negated")
+    match condition:
+        case ast.Compare(ops=[comparison]) if type(comparison).__name__ in BOUNDARIES:
+            yield "boundary"
+
+
+def _span(node: ast.expr) -> Span:
+    return node.lineno, node.col_offset, node.end_lineno, node.end_col_offset
+
+
+class Switches:
+    """The changes of one run, of which at most one is active. Each is identified by its index."""
+
+    def __init__(self, changes: Sequence[Change]) -> None:
+        self.changes = changes
+        self.active: int | None = None
+        self.effective: set[int] = set()
+        """The changes that would have given their condition another value."""
+
+    def choose(self, index: int, kind: Kind, value: object) -> object:
+        """Return the value of a condition, or its opposite if the active change requires that."""
+        if kind == ("true" if value else "false"):
+            return value
+        self.effective.add(index)
+        return not value if index == self.active else value
+
+    def compare(self, index: int, comparison: str, left: Any, right: Any) -> object:
+        original, changed = BOUNDARIES[comparison]
+        value = original(left, right)
+        if value == changed(left, right):
+            return value
+        return self.choose(index, "boundary", value)
+
+    def install(self) -> None:
+        """Make later imports compile the switches in memory, and bypass the bytecode cache."""
+        setattr(builtins, SWITCHES_NAME, self)
+        paths = {change.path.resolve(): change.path for change in self.changes}
+        get_original_code = SourceFileLoader.get_code
+
+        def get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
+            path = paths.get(Path(loader.path).resolve())
+            if path is None:
+                return get_original_code(loader, name)
+            tree = _SwitchInserter(self.changes, path).visit(ast.parse(path.read_bytes()))
+            return compile(ast.fix_missing_locations(tree), loader.path, "exec", dont_inherit=True)
+
+        SourceFileLoader.get_code = get_code  # type: ignore[method-assign]
+
+
+class _SwitchInserter(ast.NodeTransformer):
+    def __init__(self, changes: Sequence[Change], path: Path) -> None:
+        self._indexes: dict[Span, dict[Kind, int]] = {}
+        for index, change in enumerate(changes):
+            if change.path == path:
+                self._indexes.setdefault(change.span, {})[change.kind] = index
+
+    def visit(self, node: ast.AST) -> Any:
+        self.generic_visit(node)
+        if not isinstance(node, ast.expr):
+            return node
+        indexes = self._indexes.pop(_span(node), {})
+        if "boundary" in indexes and isinstance(node, ast.Compare):
+            comparison = type(node.ops[0]).__name__
+            operands = node.left, node.comparators[0]
+            node = _call("compare", indexes.pop("boundary"), comparison, *operands)
+        for kind, index in indexes.items():
+            node = _call("choose", index, kind, node)
+        return node
+
+
+def _call(method: str, index: int, label: str, *operands: ast.expr) -> ast.expr:
+    function = ast.Attribute(ast.Name(SWITCHES_NAME, ast.Load()), method, ast.Load())
+    return ast.Call(function, [ast.Constant(index), ast.Constant(label), *operands], [])
