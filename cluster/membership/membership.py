@@ -2,7 +2,7 @@
 
 The protocol is SWIM (Das, Gupta, Motivala 2002), with these rules:
 
-- Every update about another member goes through `_apply`.
+- Every update about another member goes through `_apply_update`.
 - Only a suspected node raises its own incarnation.
 - A "dead" state that arrives in a push/pull is downgraded to "suspect", as in memberlist, so that a
   stale peer can't declare a live node dead.

@@ -4,7 +4,8 @@ A command runs several event loops in turn, and also connects from threads. A tu
 thread and an event loop of its own, on which all methods with a leading underscore run.
 
 A route that breaks looks like the failure of every node. Before a source reports that a node has
-failed, it calls `check`. If the check fails, the tunnel tries to restore the route until it works.
+failed, it calls `check_health`. If the check fails, the tunnel tries to restore the route until it
+works.
 """
 
 from __future__ import annotations

@@ -1,0 +1,185 @@
+"""The rules of the Kubernetes route, tested with a scripted `kubectl`."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cluster.client.routing import use_route
+from tests.tui.routes.support import ScriptedPrograms, finish, print_error, running, until
+from tui.routes.findings import non_member_pod_findings, route_failure
+from tui.routes.kubernetes import RETRY_S, SLOW_START_S, KubernetesTunnel
+from tui.routes.opening import resolve_seed_address
+from tui.routes.options import HostPort, PodSelection
+from tui.routes.programs import Subprocess
+from tui.routes.tunnel import RouteError, Tunnel
+
+DB = HostPort("db-0", 7)
+REFUSED = "an error occurred forwarding 4000 -> 7: connection refused"
+
+
+class ScriptedKubectl(ScriptedPrograms):
+    def __init__(self) -> None:
+        super().__init__()
+        self.phases = {"db-1": "Pending", "db-0": "Running"}
+        self.denied = False
+        self.refusing = False
+        self.now = 100.0
+
+    def on_start(self, command: list[str], program: Subprocess) -> None:
+        if self.denied:
+            print_error(program, "error: forbidden\n")
+            finish(program, 1)
+        elif "port-forward" in command:
+            program.pipe_data_received(1, b"Forwarding from 127.0.0.1:4000 -> 7\n")
+            if self.refusing:
+                self.now += 0.5
+                print_error(program, REFUSED)
+        else:
+            output = self.pod_list() if "pods" in command else "current\n"
+            program.pipe_data_received(1, output.encode())
+            finish(program)
+
+    def pod_list(self) -> str:
+        items = [
+            {"metadata": {"name": name, "uid": name}, "status": {"phase": phase}}
+            for name, phase in self.phases.items()
+        ]
+        return json.dumps({"items": items})
+
+    def count(self, word: str) -> int:
+        return sum(word in command for command in self.commands)
+
+
+@pytest.fixture
+def kubectl(monkeypatch) -> ScriptedKubectl:
+    programs = ScriptedKubectl()
+    monkeypatch.setattr("tui.routes.kubernetes.run_program", programs)
+    for module in ("kubernetes", "tunnel"):
+        monkeypatch.setattr(f"tui.routes.{module}.monotonic", lambda: programs.now)
+    monkeypatch.setattr(Tunnel, "_dial", AsyncMock(return_value=nullcontext()))
+    return programs
+
+
+@asynccontextmanager
+async def established(context: str | None = None) -> AsyncIterator[KubernetesTunnel]:
+    async with running(KubernetesTunnel(PodSelection(context, "prod", "app=db"), {})) as tunnel:
+        await tunnel._establish()
+        yield tunnel
+
+
+@pytest.mark.parametrize(("context", "used"), [(None, "current"), ("given", "given")])
+async def test_context_is_fixed_at_the_start_and_only_the_first_list_can_prompt(
+    kubectl, context, used
+):
+    async with established(context) as tunnel:
+        await tunnel._probe()
+    assert kubectl.commands[-1][1] == f"--context={used}"
+    assert kubectl.interactive[-2:] == [True, False]
+
+
+async def test_selector_must_match_a_running_pod_at_the_start(kubectl):
+    del kubectl.phases["db-0"]
+    with pytest.raises(RouteError, match="app=db"):
+        async with established():
+            pass
+
+
+async def test_forward_is_tested_once_and_then_shared(kubectl, monkeypatch):
+    monkeypatch.setattr("tui.routes.kubernetes.FORWARDS_MAX", 1)
+    async with established() as tunnel:
+        for _ in range(2):
+            await tunnel._connect(DB)
+            await tunnel._probe()
+        assert (kubectl.count("port-forward"), tunnel.is_stable) == (1, True)
+        assert [call.args[0].port for call in Tunnel._dial.await_args_list] == [4000] * 3
+        with pytest.raises(RouteError):
+            await tunnel._connect(HostPort("db-0", 8))
+
+
+async def test_refusal_inside_the_pod_blames_the_node_and_is_remembered(kubectl):
+    kubectl.refusing = True
+    async with established() as tunnel:
+        for _ in range(2):
+            with pytest.raises(ConnectionRefusedError):
+                await tunnel._connect(DB)
+        assert (kubectl.count("port-forward"), tunnel.doubts) == (1, {})
+
+
+async def test_forward_that_cannot_start_blames_the_route(kubectl):
+    async with established() as tunnel:
+        kubectl.denied = True
+        with pytest.raises(OSError, match="db-0"):
+            await tunnel._connect(DB)
+        assert "(forbidden)" in route_failure(tunnel)
+        Tunnel._dial.assert_not_called()
+
+
+@pytest.mark.parametrize("line", ["an error occurred forwarding: reset", "API: connection refused"])
+async def test_forward_that_breaks_makes_the_route_unstable_and_is_replaced(kubectl, line):
+    async with established() as tunnel:
+        await tunnel._connect(DB)
+        print_error(kubectl.running[0], line)
+        finish(kubectl.running[0], 1)
+        await until(lambda: not kubectl.running)
+        await tunnel._connect(DB)
+        assert (kubectl.count("port-forward"), tunnel.is_stable) == (2, False)
+
+
+async def test_route_is_unstable_during_and_after_the_slow_start_of_a_forward(kubectl):
+    async with established() as tunnel:
+        connecting = asyncio.create_task(tunnel._connect(DB))
+        await asyncio.sleep(0)
+        assert not tunnel.is_stable
+        kubectl.now += 2 * SLOW_START_S
+        await connecting
+        assert not tunnel.is_stable
+
+
+@pytest.mark.parametrize(
+    ("change", "route_fails"), [({"phases": {"db-0": "Failed"}}, False), ({"denied": True}, True)]
+)
+async def test_forward_ends_with_its_pod_or_with_the_route(kubectl, change, route_fails):
+    async with established() as tunnel:
+        await tunnel._connect(DB)
+        vars(kubectl).update(change)
+        await tunnel._check_health()
+        await until(lambda: not kubectl.running)
+        assert ("forbidden" in str(tunnel.failure), bool(tunnel.failure)) == (route_fails,) * 2
+
+
+@pytest.mark.parametrize("host", ["db-1", "db-9"])
+async def test_host_without_a_running_pod_causes_a_list_at_a_limited_rate(kubectl, host):
+    async with established() as tunnel:
+        for lists in (1, 2):
+            kubectl.now += RETRY_S
+            with pytest.raises(OSError, match=r"Pending|app=db"):
+                await tunnel._connect(HostPort(host, 7))
+            await until(lambda: len(tunnel._tasks) == 1)
+            assert kubectl.count("pods") == lists
+
+
+async def test_pods_are_listed_periodically(kubectl, monkeypatch):
+    monkeypatch.setattr("tui.routes.kubernetes.LIST_EVERY_S", 0.001)
+    async with established() as tunnel:
+        kubectl.phases["db-2"] = "Running"
+        await until(lambda: tunnel.pod_at("db-2"))
+        assert tunnel.failure is None
+
+
+async def test_running_pod_replaces_a_seed_that_is_not_a_pod(kubectl):
+    async with established() as tunnel:
+        with use_route(tunnel):
+            assert resolve_seed_address("service:7") == "db-0:7"
+            assert resolve_seed_address("db-1:7") == "db-1:7"
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("pods", "subject"), [("a", "Pod a is"), ("ba", "Pods a and b are")])
+def test_wording_of_pods_outside_the_cluster(pods, subject):
+    assert non_member_pod_findings(pods)[0].impact == f"{subject} running but not in the cluster"

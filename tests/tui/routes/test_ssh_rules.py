@@ -1,0 +1,166 @@
+"""The rules of the SSH route, tested with a scripted `ssh`, and the rules for running a program."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+from unittest.mock import AsyncMock
+
+import pytest
+
+from tests.tui.routes.support import ScriptedPrograms, finish, print_error, running, until
+from tui.routes.diagnostics import SshLogParser
+from tui.routes.findings import route_failure
+from tui.routes.options import HostPort, SshServer, parse_tunnel_url
+from tui.routes.programs import (
+    UNATTENDED_LOGIN_S,
+    Subprocess,
+    login_printer_and_timeout,
+    run_program,
+)
+from tui.routes.socks import SocksTunnel
+from tui.routes.ssh import SshTunnel
+from tui.routes.tunnel import RouteError
+
+LOGGED_IN = "debug1: Entering interactive session."
+DENIED = "me@bastion: Permission denied (publickey)."
+SERVER = SshServer(HostPort("bastion.invalid"), None)
+
+
+class ScriptedSsh(ScriptedPrograms):
+    lines: tuple[str, ...] = (LOGGED_IN,)
+    version_status = 0
+
+    def on_start(self, command: list[str], program: Subprocess) -> None:
+        if "-V" in command:
+            finish(program, self.version_status)
+            return
+        port = command[command.index("-D") + 1].partition(":")[2]
+        for line in self.lines:
+            print_error(program, line.format(port=port))
+        if LOGGED_IN not in self.lines:
+            finish(program, 255)
+
+
+@pytest.fixture
+def ssh(monkeypatch) -> ScriptedSsh:
+    programs = ScriptedSsh()
+    monkeypatch.setattr("tui.routes.ssh.run_program", programs)
+    monkeypatch.setattr(SocksTunnel, "_probe", AsyncMock())
+    return programs
+
+
+@pytest.mark.parametrize(
+    ("line", "logins"),
+    [(DENIED, 1), ("Host key verification failed.", 1), ("Connection timed out", 3)],
+)
+async def test_rejected_login_is_never_repeated(ssh, line, logins):
+    ssh.lines = (line,)
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        for _ in range(3):
+            with pytest.raises(RouteError, match=line[:10]) as raised:
+                await tunnel._reconnect()
+            tunnel.failure = raised.value
+    assert len(ssh.commands) == logins
+
+
+async def test_exited_ssh_is_replaced_without_a_prompt(ssh):
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        await tunnel._establish()
+        finish(ssh.running[0], 255)
+        await until(lambda: len(ssh.commands) == 3 and tunnel.failure is None)
+    assert ssh.interactive[1:] == [True, False]
+    assert ["-oBatchMode=yes" in command for command in ssh.commands[1:]] == [False, True]
+
+
+@pytest.mark.parametrize("error", [None, RouteError("no response")])
+async def test_connection_is_kept_if_it_responds_again_and_is_otherwise_ended(ssh, error):
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        await tunnel._establish()
+        (first,) = ssh.running
+        SocksTunnel._probe.side_effect = error
+        await tunnel._reconnect()
+        await until(lambda: len(ssh.running) == 1)
+        assert (ssh.running == [first]) == (error is None)
+
+
+async def test_login_fails_if_another_program_has_the_local_port(ssh):
+    ssh.lines = ("cannot listen to port: {port}", LOGGED_IN)
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        with pytest.raises(RouteError, match="cannot listen"):
+            await tunnel._establish()
+
+
+@pytest.mark.parametrize(
+    ("url", "version_status", "ending"),
+    [
+        ("ssh://me@host.invalid:2222", 0, "-oForkAfterAuthentication=no -l me -p 2222"),
+        ("ssh://host.invalid", 255, "-oExitOnForwardFailure=no"),
+    ],
+)
+async def test_ssh_gets_only_the_given_and_supported_options(ssh, url, version_status, ending):
+    ssh.version_status = version_status
+    async with running(SshTunnel(parse_tunnel_url(url), {})) as tunnel:
+        await tunnel._establish()
+    assert " ".join(ssh.commands[-1]).endswith(f"{ending} -- host.invalid")
+
+
+async def test_user_sees_only_the_messages_before_the_login(ssh):
+    ssh.lines, shown = ("debug1: routine", "Touch your key", LOGGED_IN, "later"), []
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        await tunnel._log_in(shown.append)
+    assert shown == ["Touch your key"]
+
+
+@pytest.mark.parametrize(
+    ("reason", "number", "blocked"),
+    [
+        ("connect failed: No route to host", errno.EHOSTUNREACH, False),
+        ("connect failed: Name or service not known", -1, False),
+        ("administratively prohibited: open failed", -1, True),
+    ],
+)
+async def test_failed_connection_waits_for_its_reason_in_the_log(ssh, reason, number, blocked):
+    freed = "debug1: channel 2: free: direct-tcpip: listening port 1 for db port 7,"
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        await tunnel._establish()
+        lines = f"channel 2: open failed: {reason}\n{freed}"
+        asyncio.get_running_loop().call_soon(print_error, ssh.running[0], lines)
+        error = await tunnel._error_for_failed_connect(HostPort("db", 7), None)
+        assert (error.errno, bool(route_failure(tunnel))) == (number, blocked)
+
+
+def test_failure_of_a_jump_host_is_reported_with_the_informative_message():
+    log = SshLogParser(1, lambda _line: None)
+    log.feed("ssh: Could not resolve hostname jump")
+    log.feed("Connection closed by UNKNOWN port 65535")
+    assert log.failure_reason == "Could not resolve hostname jump"
+
+
+def test_error_output_is_passed_on_in_whole_printable_lines():
+    lines = []
+    program = Subprocess(lines.append)
+    for descriptor, data in ((2, b"one\x07\r\ntw"), (1, b"output\n"), (2, b"o\n")):
+        program.pipe_data_received(descriptor, data)
+    assert (lines, program.output) == (["one", "two"], b"output\n")
+
+
+def test_login_without_a_terminal_has_a_timeout(monkeypatch, tmp_path):
+    monkeypatch.setattr("tui.routes.programs.TERMINAL", str(tmp_path / "missing"))
+    with login_printer_and_timeout() as (_, timeout_s):
+        assert timeout_s == UNATTENDED_LOGIN_S
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(("interactive", "askpass"), [(True, b"prefer"), (False, b"never")])
+async def test_program_can_prompt_only_if_interactive_and_ends_with_its_block(
+    interactive, askpass, monkeypatch
+):
+    monkeypatch.setenv("SSH_ASKPASS_REQUIRE", "prefer")
+    command = ["sh", "-c", 'echo $$ "$SSH_ASKPASS_REQUIRE"; exec sleep 30']
+    async with run_program(command, print, interactive=interactive) as program:
+        assert await program.try_wait_while_running(program.has_output)
+        pid, setting = program.output.split()
+        assert (os.getsid(int(pid)) == os.getsid(0), setting) == (interactive, askpass)
+    assert program.status == -9
