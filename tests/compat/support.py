@@ -1,7 +1,7 @@
 """Runs the current code on the data and the programs that earlier releases left in this directory.
 
-The nodes in a saved data directory contact the loopback ports that they remember. Tests that start
-them belong to the xdist group `real`, so that no other test has nodes running at the same time.
+The nodes in a saved data directory contact the loopback ports that they remember. Any node of another
+cluster that listens there drops their packets.
 """
 
 from __future__ import annotations
@@ -98,9 +98,14 @@ def masterless(*args: object, env: dict[str, str] | None = None, status: int = 0
     return run_python(ROOT / "masterless.py", *args, env=env, status=status)
 
 
+def extract_all(files: tarfile.TarFile, directory: Path) -> None:
+    files.extraction_filter = getattr(tarfile, "data_filter", None)  # It requires Python 3.11.4.
+    files.extractall(directory)
+
+
 def unpack(archive: Path, directory: Path) -> Path:
     with tarfile.open(archive) as files:
-        files.extractall(directory, filter="data")
+        extract_all(files, directory)
     return directory / "disks"
 
 

@@ -48,6 +48,48 @@ def test_lesson_can_be_completed(release: Path) -> None:
     masterless("learn", release / "lesson.md", "--check")
 
 
+@each_release_with("lesson-steps.md")
+@pytest.mark.parametrize("name", ["lesson-steps.md", "lesson-challenge.md"])
+def test_lesson_passes_only_with_true_claims(release: Path, name: str, tmp_path: Path) -> None:
+    masterless("learn", release / name, "--check")
+    text = (release / name).read_text("utf-8")
+    (tmp_path / name).write_text(text.replace("= 2 at end", "= 9 at end"), "utf-8")
+    masterless("learn", tmp_path / name, "--check", status=1)
+
+
+@each_release_with("progress.txt")
+def test_completed_lessons_stay_completed(release: Path, tmp_path: Path) -> None:
+    env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}
+    before = masterless("learn", "--list", env=env).splitlines()
+    completed = (release / "progress.txt").read_text("utf-8")
+    for parent in (".local/state", "Library/Application Support"):
+        directory = tmp_path / parent / "masterless"
+        directory.mkdir(parents=True, exist_ok=True)
+        (directory / "lessons.txt").write_text(completed, "utf-8")
+    after = masterless("learn", "--list", env=env).splitlines()
+    assert len(set(after) - set(before)) == len(completed.splitlines())
+
+
+@each_release_with("program_library.py")
+def test_program_from_the_manual_runs(release: Path) -> None:
+    run_python(release / "program_library.py")
+
+
+@each_release_with("program_steps.py")
+def test_program_controls_single_messages(release: Path) -> None:
+    run_python(release / "program_steps.py")
+
+
+@each_release_with("program_links.py")
+def test_share_links_open(release: Path, tmp_path: Path) -> None:
+    run_python(release / "program_links.py", ROOT, tmp_path)
+
+
+@each_release_with("program_routes.py")
+def test_stored_routes_reach_the_nodes(release: Path, tmp_path: Path) -> None:
+    run_python(release / "program_routes.py", ROOT, tmp_path)
+
+
 @each_release_with("program_redis.py")
 def test_program_reads_a_recording_of_redis(release: Path) -> None:
     run_python(release / "program_redis.py", release / "redis.rec")

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from cluster.values.members import Address
+from tests.compat.support import extract_all
 from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
@@ -32,7 +33,7 @@ def source(release: str, path: Path) -> Path:
     if packed.returncode:
         pytest.skip(f"NOT TESTED: an upgrade from {release} needs the history of this repository")
     with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as files:
-        files.extractall(path, filter="data")
+        extract_all(files, path)
     return path
 
 
@@ -88,7 +89,12 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.real
 @pytest.mark.parametrize(
     ("release", "architecture"),
-    [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY), ("0dc9d3c8", MAJORITY)],
+    [
+        *((release, ()) for release in RELEASES),
+        ("72649a08", MAJORITY),
+        ("0dc9d3c8", MAJORITY),
+        ("90ce9053", MAJORITY),
+    ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
     release: str, architecture: tuple[str, ...], tmp_path: Path
