@@ -8,6 +8,7 @@ import re
 import socket
 import subprocess
 import sys
+import warnings
 from collections.abc import AsyncGenerator, Generator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
@@ -25,8 +26,21 @@ def examples(page: Path = ROOT / "docs/applications/python.md") -> list[str]:
     return re.findall(r"```python\n(.*?)```", page.read_text("utf-8"), re.DOTALL)
 
 
+def warning_options() -> list[str]:
+    """Return Python options that make warnings errors. Deprecations are errors only if they are
+    errors in the current test, as they are in CI.
+    """
+    try:
+        with warnings.catch_warnings(record=True):
+            warnings.warn("a probe of the current filters", DeprecationWarning, stacklevel=1)
+    except DeprecationWarning:
+        return ["-Werror"]
+    ignored = ("DeprecationWarning", "PendingDeprecationWarning", "FutureWarning")
+    return ["-Werror", *(f"-Wignore::{category}" for category in ignored)]
+
+
 def run_python(*arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-W", "error", *arguments]
+    command = [sys.executable, *warning_options(), *arguments]
     return subprocess.run(
         command, input=stdin, capture_output=True, text=True, env=ENVIRONMENT, check=False
     )

@@ -15,7 +15,7 @@ from typing import Any, cast
 import pytest
 
 import masterless
-from tests.client.support import ENVIRONMENT, examples, run_python
+from tests.client.support import ENVIRONMENT, examples, run_python, warning_options
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 ECHO_ROOM = """\
@@ -118,7 +118,7 @@ def test_ctrl_c_leaves_nothing_behind(moment: str, tmp_path: Path) -> None:
         "    raise SystemExit(130)\n"
     )
     with subprocess.Popen(
-        [sys.executable, "-W", "error", "-c", program],
+        [sys.executable, *warning_options(), "-c", program],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         env={**ENVIRONMENT, "TMPDIR": str(tmp_path)},
