@@ -35,6 +35,12 @@ REPEAT_RECEIPTS_MAX: Final = 1_024
 """Number of receipts of repeated writes that a key's record keeps in addition."""
 ARCHIVED_RECEIPTS_MAX: Final = 65_536
 """Default of `DataConfig.archived_receipts_max`."""
+RECEIPT_GAPS_MAX: Final = 4_096
+"""Number of keys for which a replica remembers when it last missed a receipt."""
+ELEMENT_DOTS_MAX: Final = 8
+"""Number of separate additions of one set element at which the next addition replaces them."""
+ROOM_CALLS_MAX: Final = 1_024
+"""Number of applied calls that a running room remembers, in addition to its receipts."""
 ROOM_REPLIES_MAX: Final = 256
 """Number of replies that a running room keeps in memory for repeated calls."""
 ROOM_REPLY_BYTES_MAX: Final = 1_024

@@ -315,6 +315,7 @@ class Node:
     def _boot(self, event: Booted) -> None:
         out = self._out
         self._report.record_start(event.pid)
+        self.replica.receipts.complete_since = out.now
         if not self.members.founders.verify_saved_voters(self._records):
             return
         disks = self.members.disks

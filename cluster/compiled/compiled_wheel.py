@@ -37,6 +37,7 @@ CORE = (
     "cluster/store/*.py",
     "cluster/values/crdt.py",
     "cluster/values/members.py",
+    "cluster/values/receipt_history.py",
     "cluster/values/receipts.py",
     "cluster/values/typed_records.py",
     "cluster/values/versions.py",

@@ -38,6 +38,7 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.store.conditions import check_precondition
 from cluster.store.operations import OpenOperations, Operation, WriteRequest
+from cluster.store.replica import UNVERIFIABLE_REPEAT
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
 from cluster.values.typed_records import UpdateRejection, apply_crdt_update
@@ -138,7 +139,9 @@ def apply_write(
             return make_stamped_record(stamp, None, "", now)
         case request:
             actor = version_vector_writer_id(stamp.master, stamp.term)
-            result = apply_crdt_update(stored, actor, request.update, now, limits)
+            result = apply_crdt_update(
+                stored, actor, request.update, now, limits, may_have_twin=False
+            )
             if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = result.siblings[-1]
@@ -152,16 +155,6 @@ def _version_of_applied_write(receipt: Receipt, stored_versions: Versions) -> Co
     (sibling,) = stored_versions.siblings
     is_restamped = sibling.actor != receipt.actor and sibling.written_at == receipt.at
     return stored_versions.context if is_restamped else {receipt.actor: receipt.counter}
-
-
-_FORGOTTEN: Final = WriteResponse(
-    "maybe written",
-    (),
-    0,
-    {},
-    0,
-    "the key has changed too often since the first attempt to determine whether it was applied",
-)
 
 
 class _PendingWrite(Struct):
@@ -308,7 +301,7 @@ class MasterWrites:
             if write_id.age_us and not self._archive.covers_writes_since(
                 key, receipts, now - write_id.age_us
             ):
-                return _FORGOTTEN
+                return UNVERIFIABLE_REPEAT
         result = apply_write(stored, request, stamp, now, self._config)
         if isinstance(result, Refusal) or (write_id is None and not receipts):
             return result

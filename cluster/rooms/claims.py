@@ -40,7 +40,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import Behaviour, UnknownMessageError
-from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt, is_already_applied
+from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import (
     HasPendingWork,
@@ -52,7 +52,7 @@ from cluster.rooms.process import (
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
 from cluster.rooms.registry import decode_checkpoints
-from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
+from cluster.rooms.runner import FORGOTTEN_ATTEMPT, UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId
@@ -416,9 +416,15 @@ class RoomAcquirer:
         """Respond to the `open` and `close` requests that were applied before the room stopped, so
         that a late attempt doesn't open the room again.
         """
+        calls = CallDeduplicator(claim.receipts)
         for message in list(claim.queue):
             request = message.request
-            if request.act in ("open", "close") and is_already_applied(claim.receipts, request):
+            if request.act not in ("open", "close"):
+                continue
+            if calls.may_have_forgotten(request, message.at):
+                claim.queue.remove(message)
+                self._runner.respond(message.caller, FORGOTTEN_ATTEMPT)
+            elif calls.has_applied(request):
                 claim.queue.remove(message)
                 self._runner.respond(message.caller, RoomResponse(b"", self._out.name))
 

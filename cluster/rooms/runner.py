@@ -89,6 +89,9 @@ OnStored = Callable[[ClientResponse], None]
 UNKNOWN_OUTCOME = Refusal(
     504, "unknown", "the outcome is unknown: the room did not respond in time"
 )
+FORGOTTEN_ATTEMPT = Refusal(
+    504, "unknown", "the outcome is unknown: the room might have applied an earlier attempt"
+)
 _REOPENED = Refusal(
     504, "unknown", "the outcome is unknown: the room is open after an earlier attempt to close it"
 )
@@ -246,6 +249,8 @@ class RoomRunner:
         if request.act == "close":
             if process.calls.has_applied(request):  # The room has been opened again since.
                 self.respond(message.caller, _REOPENED)
+            elif process.calls.may_have_forgotten(request, message.at):
+                self.respond(message.caller, FORGOTTEN_ATTEMPT)
             else:
                 process.close_request, process.status = message, "starting"
                 self._delete_room_record(process)
@@ -276,6 +281,9 @@ class RoomRunner:
         """
         request, calls = message.request, process.calls
         changed = result.state is not process.state or bool(result.wakes or result.publish)
+        if changed and calls.may_have_forgotten(request, message.at):
+            self.respond(message.caller, FORGOTTEN_ATTEMPT)
+            return
         if not calls.has_applied(request):
             self.apply_result(process, result)
         durable = process.keep == "checkpoint" or request.act == "open"

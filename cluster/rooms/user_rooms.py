@@ -184,7 +184,11 @@ class UserRooms:
                 "crashed", f"a room can have at most {REMINDERS_MAX:,} reminders"
             )
         if result.failure is None:
-            if message is None or not process.calls.has_applied(message.request):
+            is_discarded = message is not None and (
+                process.calls.has_applied(message.request)
+                or process.calls.may_have_forgotten(message.request, message.at)
+            )
+            if not is_discarded:
                 for name, _ in result.reminders:
                     pending.reminders.pop(name, None)
             state = process.state if result.state is None else result.state

@@ -149,6 +149,7 @@ FaultProfile = Literal[
     "steps",
     "hangs",
     "voters",
+    "repeats",
 ]
 NAMES: Final[tuple[FaultProfile, ...]] = get_args(FaultProfile)
 REPORTED_FAILURE_NODES: Final[dict[FaultProfile, int]] = {
@@ -169,7 +170,7 @@ QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
 LOSSY_SCHEDULES: Final[frozenset[FaultProfile]] = frozenset({"lossy", "hell"})
 PUBLIC_CLIENT_SCHEDULES: Final[frozenset[FaultProfile]] = frozenset(
-    {"pauses", "hangs", "hell", "voters"}
+    {"pauses", "hangs", "hell", "voters", "repeats"}
 )
 """The schedules whose clients use the failover logic of the public client."""
 
@@ -301,6 +302,10 @@ def options_from_seed(
         sets=rng.randint(1, 3),
         rooms=random_room_workload(seed, rooms, nonempty=faults in REPORTED_FAILURE_NODES),
     )
+    if faults == "repeats":
+        # `RepeatedUpdateInvariant` supplies most of the load, and opens its own rooms.
+        quiz_rooms = options.rooms if rooms else NO_ROOMS
+        options = replace(options, clients=2, hints_max=DEMO.data.hints_max, rooms=quiz_rooms)
     if faults != "voters" and not use_majority:
         return options
     size = nodes or rng.choice(VOTER_NODES)

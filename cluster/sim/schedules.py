@@ -271,6 +271,11 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("forget", 9 * SECOND, 4 * SECOND, 14 * SECOND),
         FaultRate("kill", 10 * SECOND, 100 * MS, 3 * SECOND),
     ),
+    "repeats": (
+        FaultRate("partition", 5 * SECOND, 2 * SECOND, 6 * SECOND),
+        FaultRate("kill", 5 * SECOND, 100 * MS, 3 * SECOND),
+        FaultRate("pause", 10 * SECOND, 100 * MS, 4 * SECOND),
+    ),
     **dict.fromkeys(("calm", "swizzle", "outage", "steps", "voters", *REPORTED_FAILURES), ()),
 }
 _SWIZZLES: Final[dict[FaultProfile, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}

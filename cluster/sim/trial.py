@@ -41,6 +41,7 @@ from cluster.sim.invariants.base import (
 from cluster.sim.invariants.majority import MAJORITY_INVARIANTS, RegisterClients
 from cluster.sim.invariants.nodes import IncidentInvariant
 from cluster.sim.invariants.registry import INVARIANTS
+from cluster.sim.invariants.repeats import RepeatedUpdateInvariant
 from cluster.sim.invariants.rooms import RoomsUnderTest
 from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultProfile, SimOptions, options_from_seed
 from cluster.sim.schedules import generate_faults
@@ -310,6 +311,8 @@ class Trial:
         )
         classes = MAJORITY_INVARIANTS if majority else INVARIANTS
         self.invariants = [invariant_class(context) for invariant_class in classes]
+        if options.faults == "repeats":
+            self.invariants.append(RepeatedUpdateInvariant(context))
         for invariant in self.invariants:
             invariant.attach(self.clients)
         if self.rooms.any:

@@ -9,16 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from cluster.config import TimeUs
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
-from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest
+from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
 from cluster.outbox import OnPersisted, Outbox, format_key
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
+from cluster.values.crdt import SetAdd
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, merge_receipts
+from cluster.values.receipt_history import ReceiptHistory
+from cluster.values.receipts import (
+    ReceiptArchive,
+    Receipts,
+    derive_write_id,
+    issue_receipt,
+)
 from cluster.values.rooms import (
     FENCED,
     NO_TOKEN,
@@ -27,13 +35,18 @@ from cluster.values.rooms import (
     format_fence_error,
     room_name_from_key,
 )
-from cluster.values.typed_records import UpdateRejection, apply_crdt_update, is_reserved_type
+from cluster.values.typed_records import (
+    UpdateRejection,
+    apply_crdt_update,
+    elements_to_compact,
+    is_reserved_type,
+    type_and_value,
+)
 from cluster.values.versions import (
     EMPTY,
     Record,
     Versions,
     actor_id_for_write,
-    merge,
     put,
     total_value_bytes,
     with_receipts,
@@ -126,6 +139,15 @@ _TOO_MANY_HINTS = Refusal(
     "not written: an owner of the key is unavailable, and this node cannot store any more hints for that owner; "
     "send the request to another node",
 )
+UNVERIFIABLE_REPEAT = WriteResponse(
+    "maybe written",
+    (),
+    0,
+    {},
+    0,
+    "the repeat was not applied, because this node cannot determine whether an earlier attempt was; "
+    "read the key to find out",
+)
 
 
 class Replica:
@@ -145,7 +167,7 @@ class Replica:
         self._placement = placement
         self._hints = hints
         self._reaped_keys = reaped_keys
-        self._archive = archive or ReceiptArchive()
+        self.receipts = ReceiptHistory(archive or ReceiptArchive())
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see
@@ -179,7 +201,8 @@ class Replica:
         on_stored: OnPersisted,
         read_versions: Versions = EMPTY,
         on_duplicate: Callable[[Receipts], None] | None = None,
-    ) -> Versions | Refusal:
+        received_at: TimeUs = 0,
+    ) -> Versions | Refusal | WriteResponse:
         """Assign a version to a client's write, store the write, and return the key's new versions.
 
         If the method returns a `Refusal`, nothing was stored. Hint capacity is checked first,
@@ -187,7 +210,9 @@ class Replica:
         result of a read, which is merged into the local record before the write is applied.
 
         If an earlier attempt of the write has been applied, the write gets no new version, and
-        `on_duplicate` receives the receipts of that attempt.
+        `on_duplicate` receives the receipts of that attempt. If the replica can't rule that out for
+        an update that would change the value, it stores nothing and returns `UNVERIFIABLE_REPEAT`.
+        A put or a delete is always applied, because it replaces only the versions in its context.
         """
         key = request.key
         hint_targets = self._hint_targets(partition, hint_for)
@@ -200,9 +225,9 @@ class Replica:
         )
         before = record.versions if record else self._reaped_keys.last_versions(partition, key)
         if read_versions.siblings:
-            before = merge(before, read_versions)
+            before = self.receipts.merge(key, before, read_versions, self._out.now)
         write_id = request.write_id
-        if write_id is not None and (applied := self._find_write_receipts(key, before, write_id)):
+        if write_id is not None and (applied := self.receipts.find(key, before, write_id)):
             if on_duplicate is not None:
                 on_duplicate(applied)
             unchanged = with_receipts(before, applied)
@@ -212,6 +237,9 @@ class Replica:
         after = self._apply_request(before, actor, request)
         if isinstance(after, Refusal):
             return after
+        may_be_applied = self._may_have_missed_attempt(request, before, received_at)
+        if may_be_applied and type_and_value(after) != type_and_value(before):
+            return UNVERIFIABLE_REPEAT
         after = self._add_receipts(after, actor, request)
         if (higher_token := _find_higher_fencing_token(key, before, after, actor)) > NO_TOKEN:
             return Refusal(
@@ -226,26 +254,34 @@ class Replica:
                 return _TOO_MANY_SIBLINGS
             self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         if before.receipts:
-            self._archive.archive_dropped(key, before.receipts, after.receipts)
+            self.receipts.archive.archive_dropped(
+                key, before.receipts, after.receipts, self._out.now
+            )
         self._store(partition, key, Record(after, actor), hint_for, on_stored)
         return after
 
+    def _may_have_missed_attempt(
+        self, request: WriteRequest, stored: Versions, received_at: TimeUs
+    ) -> bool:
+        """Return whether `stored` might include an attempt of an update, without its receipt."""
+        write_id = request.write_id
+        if write_id is None or not write_id.age_us or not isinstance(request, UpdateRequest):
+            return False
+        return not self.receipts.is_complete(request.key, stored, received_at - write_id.age_us)
+
     def _add_receipts(self, versions: Versions, writer_id: str, request: WriteRequest) -> Versions:
         """Add a write's own receipt and the receipts that it carries to the versions it created."""
-        if request.write_id is not None:
+        if request.write_id is not None or (
+            versions.receipts and isinstance(request, UpdateRequest)
+        ):
+            # An update without a receipt would look like a gap to the other replicas.
             dot = writer_id, versions.context[writer_id]
-            receipt = issue_receipt(versions.receipts, request.write_id, dot, self._out.now)
+            write_id = request.write_id or derive_write_id(*dot)
+            receipt = issue_receipt(versions.receipts, write_id, dot, self._out.now)
             versions = with_receipts(versions, (receipt,))
         if isinstance(request, UpdateRequest) or not request.receipts:
             return versions
         return with_receipts(versions, request.receipts)
-
-    def _find_write_receipts(self, key: bytes, versions: Versions, write_id: WriteId) -> Receipts:
-        """Return the receipts of a write that `versions` include. The archive can also have receipts
-        of writes that the record has since lost, for example to a failed disk write.
-        """
-        found = self._archive.find(key, versions.receipts, write_id)
-        return tuple(r for r in found if versions.context.get(r.actor, 0) >= r.counter)
 
     def _apply_request(
         self, current: Versions, writer_id: str, request: WriteRequest
@@ -258,11 +294,37 @@ class Replica:
                 return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
                 return put(current, context, writer_id, None, "", now)
-            case UpdateRequest(_, update):
-                result = apply_crdt_update(current, writer_id, update, now, self._out.config.data)
-                if isinstance(result, UpdateRejection):
-                    return Refusal(409, "does not fit", f"not written: {result.why}")
-                return result
+            case UpdateRequest():
+                return self._apply_update(current, writer_id, request)
+
+    def _apply_update(
+        self, current: Versions, writer_id: str, request: UpdateRequest
+    ) -> Versions | Refusal:
+        """Apply an update to a typed value.
+
+        An addition with an identity keeps the earlier dots of its elements. To bound their number,
+        an element with too many dots is added by a separate write without an identity instead.
+        """
+        update, limits = request.update, self._out.config.data
+        has_identity = request.write_id is not None
+        if (
+            has_identity
+            and isinstance(update, SetAdd)
+            and (crowded := elements_to_compact(current, update, limits))
+        ):
+            compaction = UpdateRequest(request.key, SetAdd(crowded))
+            compacted = self._apply_update(current, writer_id, compaction)
+            if isinstance(compacted, Refusal):
+                return compacted
+            current = self._add_receipts(compacted, writer_id, compaction)
+            added = set(crowded)
+            update = SetAdd(tuple(e for e in update.elements if e not in added))
+        result = apply_crdt_update(
+            current, writer_id, update, self._out.now, limits, may_have_twin=has_identity
+        )
+        if isinstance(result, UpdateRejection):
+            return Refusal(409, "does not fit", f"not written: {result.why}")
+        return result
 
     def find_newer_fencing_token(self, partition: int, key: bytes, versions: Versions) -> Token:
         """Check whether a write comes from an outdated owner of a room. Return the newer fencing
@@ -297,6 +359,7 @@ class Replica:
             return
         record = self._records.load(partition, key)
         if record is None:
+            self.receipts.note_arrival(key, {}, versions, self._out.now)
             newer_versions = self._reaped_keys.without_deleted_versions(partition, key, versions)
             if newer_versions.siblings or not versions.siblings:
                 self._store(partition, key, Record(newer_versions), hint_for, on_stored)
@@ -304,26 +367,13 @@ class Replica:
                 # The write is older than a delete that was already reaped.
                 self._out.persist((), on_stored)
             return
-        held = record.versions
-        if versions.receipts:
-            held = self._with_archived_receipts(key, held, versions)
-        after = merge(held, versions)
+        after = self.receipts.merge(key, record.versions, versions, self._out.now)
         if after == record.versions and not hint_for and self._placement.owns(partition):
             self._out.persist((), on_stored)
             return
-        if after.receipts:
-            self._archive.archive_dropped(key, record.versions.receipts, after.receipts)
         if len(after.siblings) > max(len(record.versions.siblings), len(versions.siblings)):
             self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         self._store(partition, key, Record(after, record.local_actor), hint_for, on_stored)
-
-    def _with_archived_receipts(self, key: bytes, stored: Versions, incoming: Versions) -> Versions:
-        """Return `stored` with the archived receipts of the writes that `incoming` repeats."""
-        recalled = self._archive.retried_write_receipts(key, incoming.receipts)
-        if not recalled:
-            return stored
-        applied = tuple(r for r in recalled if stored.context.get(r.actor, 0) >= r.counter)
-        return Versions(stored.context, stored.siblings, merge_receipts(stored.receipts, applied))
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes to which this node must deliver a write later (hinted handoff). The

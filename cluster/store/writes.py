@@ -31,7 +31,7 @@ from cluster.store.replica import Replica
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, derive_write_id
 from cluster.values.rooms import FENCED, blocking_token_number
-from cluster.values.versions import join_contexts
+from cluster.values.versions import Versions, join_contexts
 
 
 class Writes:
@@ -86,7 +86,8 @@ class Writes:
             return
         refusal = self._apply_locally(op, request, local_target)
         if refusal is not None:
-            self._operations.finish(op, refusal, "not written")
+            outcome: Outcome = "not written" if isinstance(refusal, Refusal) else "maybe written"
+            self._operations.finish(op, refusal, outcome)
             return
         for target in targets:
             if target.node != local_target.node:
@@ -100,7 +101,7 @@ class Writes:
 
     def _apply_locally(
         self, op: Operation, request: WriteRequest, local_target: WriteTarget
-    ) -> Refusal | None:
+    ) -> Refusal | WriteResponse | None:
         op.pending[local_target.node] = local_target.hint_for
         op.asked.add(local_target.node)
         versions = self._replica.apply_client_write(
@@ -110,8 +111,9 @@ class Writes:
             lambda refused: self.on_replica_response(op.number, self._out.name, refused),
             op.versions,
             None if request.write_id is None else partial(_record_duplicate_write, op, request),
+            received_at=op.started,
         )
-        if isinstance(versions, Refusal):
+        if not isinstance(versions, Versions):
             return versions
         op.versions = versions
         return None

@@ -287,7 +287,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 
     Each element has the dots of the additions that haven't been replaced, and a removal deletes
     only the dots that it has seen (ORSWOT: Bieniusa et al. 2012). Adding an element again replaces
-    its dots, except those that still have a receipt (see `typed_records`).
+    its dots, unless the addition might be repeated (see `typed_records`).
     """
 
     members: Members

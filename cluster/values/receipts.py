@@ -17,6 +17,7 @@ The two orders of arrival need different amounts of memory:
 
 A node doesn't apply a write whose receipt it has. Two replicas can still each apply one attempt
 before either has the other's receipt. `cluster.values.versions.merge` resolves that case.
+`cluster.values.receipt_history` determines whether a replica can trust the absence of a receipt.
 """
 
 from __future__ import annotations
@@ -147,16 +148,21 @@ class ReceiptArchive:
 
     def __init__(self, capacity: int = ARCHIVED_RECEIPTS_MAX) -> None:
         self._capacity = capacity
-        self._keys: OrderedDict[bytes, OrderedDict[bytes, Receipt]] = OrderedDict()
+        self._keys: OrderedDict[bytes, OrderedDict[bytes, tuple[Receipt, TimeUs]]] = OrderedDict()
+        """Each receipt with the time at which it was archived, by key and by write."""
         self._count = 0
+        self.forgotten_until: TimeUs = 0
+        """Latest time at which a receipt was archived that has since been forgotten."""
 
     def clear(self) -> None:
         self._keys.clear()
         self._count = 0
 
-    def archive_dropped(self, key: bytes, before: Receipts, after: Receipts) -> None:
+    def archive_dropped(
+        self, key: bytes, before: Receipts, after: Receipts, now: TimeUs = 0
+    ) -> None:
         """Archive the receipts that a key's record lost in a change from `before` to `after`."""
-        if len(before) < RECEIPTS_MAX:
+        if len(after) < RECEIPTS_MAX:
             return
         dropped = before[:1]
         if before[1:] != after[:-1]:
@@ -168,19 +174,24 @@ class ReceiptArchive:
         self._keys.move_to_end(key)
         for receipt in dropped:
             self._count += receipt.write not in archived
-            archived[receipt.write] = receipt
+            archived[receipt.write] = receipt, now
         while self._count > self._capacity:
             oldest_key, oldest = next(iter(self._keys.items()))
-            oldest.popitem(last=False)
+            _, (_, archived_at) = oldest.popitem(last=False)
+            self.forgotten_until = max(self.forgotten_until, archived_at)
             self._count -= 1
             if not oldest:
                 del self._keys[oldest_key]
+
+    def receipts(self, key: bytes) -> Receipts:
+        """Return the archived receipts of a key, oldest first."""
+        return tuple(sorted(receipt for receipt, _ in self._keys.get(key, {}).values()))
 
     def find(self, key: bytes, stored_receipts: Receipts, write_id: WriteId) -> Receipts:
         """Return the receipts of a write, from the key's `stored_receipts` or from the archive."""
         archived = self._keys[key].get(write_id.write) if key in self._keys else None
         return find_receipts(
-            stored_receipts if archived is None else (*stored_receipts, archived), write_id
+            stored_receipts if archived is None else (*stored_receipts, archived[0]), write_id
         )
 
     def retried_write_receipts(self, key: bytes, receipts: Receipts) -> Receipts:
@@ -189,13 +200,13 @@ class ReceiptArchive:
         if archived is None:
             return ()
         writes = set(map(_write_of, filter(_is_repeated, receipts)))
-        return tuple(sorted(archived[write] for write in writes if write in archived))
+        return tuple(sorted(archived[write][0] for write in writes if write in archived))
 
     def covers_writes_since(self, key: bytes, receipts: Receipts, since: TimeUs) -> bool:
         """Return whether the key's `receipts` and the archive together cover every write since the
         time `since`. The serials must be consecutive, as those of a master are.
         """
-        times = {r.serial: r.at for r in (*self._keys.get(key, {}).values(), *receipts)}
+        times = {r.serial: r.at for r in (*self.receipts(key), *receipts)}
         serial = max(times, default=0)
         while serial in times and times[serial] >= since:
             serial -= 1

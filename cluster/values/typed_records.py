@@ -1,4 +1,9 @@
-"""Typed values (CRDTs) in stored records: decoding siblings and applying updates to them."""
+"""Typed values (CRDTs) in stored records: decoding siblings and applying updates to them.
+
+Two replicas can each apply an attempt of the same addition to a set. If the dot of one attempt is
+gone, the other attempt is cancelled. An addition that can be cancelled in this way never replaces
+an earlier dot, because its cancellation would then remove data that no client has removed.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +13,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.config import DataConfig, TimeUs
+from cluster.config import ELEMENT_DOTS_MAX, DataConfig, TimeUs
 from cluster.errors import ErrorText
 from cluster.undecodable import UNDECODABLE
 from cluster.values.crdt import (
@@ -22,6 +27,7 @@ from cluster.values.crdt import (
     Lww,
     MapRemove,
     MapUpdate,
+    Scalar,
     SeenDots,
     SetAdd,
     SetRemove,
@@ -39,6 +45,7 @@ from cluster.values.versions import (
     Versions,
     has_value,
     put,
+    total_value_bytes,
 )
 
 PREFIX: Final = TYPED_PREFIX
@@ -124,18 +131,24 @@ def _drop_resurrected_additions(state: AddWinsSet, receipts: Receipts) -> AddWin
     return AddWinsSet(members, state.seen)
 
 
-def _keep_dots_with_receipts(
-    old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
-) -> AddWinsSet:
-    """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
-    `_drop_resurrected_additions` would mistake the replacement for a removal.
-    """
-    receipted = {(receipt.actor, receipt.counter) for receipt in receipts}
+def _keep_earlier_dots(old: AddWinsSet, new: AddWinsSet, addition: SetAdd) -> AddWinsSet:
+    """Restore the dots that an addition has replaced."""
     members = dict(new.members)
     for element in addition.elements:
-        restored = receipted.intersection(old.members.get(element, ()))
-        members[element] = tuple(sorted(restored.union(members[element])))
+        members[element] = tuple(sorted({*old.members.get(element, ()), *members[element]}))
     return AddWinsSet(members, new.seen)
+
+
+def elements_to_compact(
+    stored: Versions, addition: SetAdd, limits: DataConfig
+) -> tuple[Scalar, ...]:
+    """Return the elements of an addition that have no space for another dot in the stored set."""
+    state = merged_crdt_state(stored)
+    if not isinstance(state, AddWinsSet):
+        return ()
+    is_large = total_value_bytes(stored) > limits.value_bytes_max // 2
+    dots_max = 1 if is_large else ELEMENT_DOTS_MAX
+    return tuple(e for e in addition.elements if len(state.members.get(e, ())) >= dots_max)
 
 
 def type_and_value(versions: Versions) -> tuple[TypeName, CrdtJsonValue] | None:
@@ -151,10 +164,17 @@ def type_and_value(versions: Versions) -> tuple[TypeName, CrdtJsonValue] | None:
 
 
 def apply_crdt_update(
-    stored: Versions, actor: str, update: Update, at: TimeUs, limits: DataConfig
+    stored: Versions,
+    actor: str,
+    update: Update,
+    at: TimeUs,
+    limits: DataConfig,
+    *,
+    may_have_twin: bool = True,
 ) -> Versions | UpdateRejection:
     """Apply a CRDT update to a key's stored versions, and return the new versions. `actor` is the
     ID of the writer. If the update can't be applied, return an `UpdateRejection`.
+    `may_have_twin` is whether another replica might apply an attempt of the same update.
     """
     update_type = TYPE_OF[type(update)]
     old_state = merged_crdt_state(stored) if has_value(stored) else TYPES[update_type].empty
@@ -174,10 +194,10 @@ def apply_crdt_update(
     new_state = apply_update(
         _with_seen_dots(old_state, SeenDots(stored.context)), update, (actor, next_counter), at
     )
-    if stored.receipts and isinstance(update, SetAdd):
+    if may_have_twin and isinstance(update, SetAdd):
         assert isinstance(old_state, AddWinsSet)
         assert isinstance(new_state, AddWinsSet)
-        new_state = _keep_dots_with_receipts(old_state, new_state, update, stored.receipts)
+        new_state = _keep_earlier_dots(old_state, new_state, update)
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:

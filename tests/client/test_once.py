@@ -17,8 +17,9 @@ from cluster.client.protocol import (
     TransportError,
 )
 from cluster.client.transport import Transport
-from cluster.config import DEMO, RECEIPTS_MAX, SECOND, ArchitectureName
+from cluster.config import DEMO, ELEMENT_DOTS_MAX, RECEIPTS_MAX, SECOND, ArchitectureName
 from cluster.store.ring import partition_of
+from cluster.values.typed_records import merged_crdt_state
 
 ARCHITECTURES: tuple[ArchitectureName, ...] = ("masterless", "majority", "failover", "primary", "single")  # fmt: skip
 MANY = 3 * RECEIPTS_MAX
@@ -318,3 +319,101 @@ def test_identifiers_do_not_make_a_simulation_random() -> None:
         return cluster.digest()
 
     assert run() == run()
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_ordinary_failover_succeeds_on_a_busy_set_and_a_busy_room(fault: str) -> None:
+    cluster = masterless.Simulation(3, seed=1, rooms=[Board])
+    client = cluster.client()
+    home = client.open_room("b", "board").node
+    other = cluster.client(*(name for name in cluster.nodes if name != home))
+
+    def write_often() -> None:
+        for number in range(MANY):
+            other.add_to_set("k", number)
+            other.request("POST", "/kv/k?type=set", b'{"add": [0]}')
+            other.call_room("b", {"write": "busy"}, idempotent=True)
+
+    client.add_to_set("k", "removed")
+    write_often()
+    restart_all(cluster)
+    began = cluster.now
+    getattr(cluster, fault)(home)
+    write_often()
+    headers = {WRITE_ID_HEADER: "id", REPEAT_HEADER: str(int((cluster.now - began) * 1_000))}
+    other.request("POST", "/kv/k?type=set", b'{"remove": ["removed"]}', headers)
+    other.request("POST", "/kv/k?type=set", b'{"add": ["added"]}', headers)
+    other.request("POST", "/rooms/b?again=1", b'{"write": "repeat"}', headers)
+    assert other.get("k").json() == [*range(MANY), "added"]
+    assert other.call_room("b", {}).value["text"] == "repeat"
+
+
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+@pytest.mark.parametrize(("repeated", "later"), [("remove", "add"), ("add", "remove")])
+def test_repeated_update_whose_receipt_is_gone_has_an_unknown_outcome(
+    architecture: ArchitectureName, repeated: str, later: str
+) -> None:
+    cluster = masterless.Simulation(3, architecture=architecture, seed=1)
+    client = cluster.client()
+    client.add_to_set("k", "a")
+
+    def change_and_restart() -> None:
+        for _ in range(MANY):
+            client.update("k", "set", {later: ["a"]})
+        restart_all(cluster)
+
+    with pytest.raises(masterless.OutcomeUnknownError):
+        Interrupted(cluster, change_and_restart).client.update("k", "set", {repeated: ["a"]})
+    assert client.get("k").json() == (["a"] if later == "add" else [])
+
+
+@pytest.mark.parametrize("change", ["add", "remove"])
+def test_repeat_on_a_replica_that_missed_the_receipt_removes_nothing(change: str) -> None:
+    cluster = masterless.Simulation(3, seed=1)
+    client = cluster.client("n3")
+    cluster.split("n2")  # The first attempt goes to n3, and the repeat goes to n2.
+    cluster.run(3)
+
+    def write_and_heal() -> None:
+        if change == "remove":
+            client.add_to_set("k", "milk")
+        for number in range(MANY):
+            client.add_to_set("k", number)
+        cluster.heal()
+        settle(cluster)
+
+    Interrupted(cluster, write_and_heal).client.update("k", "set", {change: ["milk"]})
+    settle(cluster)
+    assert client.get("k", r=3).json() == [*range(MANY), "milk"]
+
+
+def test_element_that_is_added_often_keeps_a_bounded_number_of_dots() -> None:
+    cluster = masterless.Simulation(1, seed=1)
+    node = cluster._world.host("n1").node
+    partition = partition_of(b"k", node.placement.ring.partitions)
+    for number in range(MANY):
+        cluster.client().update("k", "set", {"add": ["often", number]})
+        members = merged_crdt_state(node.replica.read(partition, b"k")).members
+        assert len(members["often"]) <= ELEMENT_DOTS_MAX
+        assert number in members
+
+
+@pytest.mark.parametrize("act", ["call", "open"])
+def test_repeat_that_a_room_has_forgotten_has_an_unknown_outcome(act: str) -> None:
+    cluster = masterless.Simulation(3, seed=1, rooms=[Board])
+    client = cluster.client()
+
+    def overwrite_and_stop() -> None:
+        for _ in range(MANY):
+            client.call_room("b", {"write": "newest"}, idempotent=True)
+        restart_all(cluster) if act == "call" else client.close_room("b")
+
+    caller = Interrupted(cluster, overwrite_and_stop).client
+    if act == "open":
+        with pytest.raises(masterless.OutcomeUnknownError):
+            caller.open_room("b", "board")
+        return
+    client.open_room("b", "board")
+    with pytest.raises(masterless.OutcomeUnknownError):
+        caller.call_room("b", {"write": "older"}, idempotent=True)
+    assert client.call_room("b", {}).value == {"text": "newest", "writes": MANY + 1}

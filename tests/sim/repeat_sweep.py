@@ -2,8 +2,8 @@
 
     python -m tests.sim.repeat_sweep FIRST LAST [--faults NAME ...] [--architecture NAME ...]
 
-By default, each seed runs with the `pauses`, `hangs` and `hell` schedules, in both a `masterless`
-and a `majority` cluster. The exit status is 1 if an invariant is violated.
+By default, each seed runs with the `pauses`, `hangs`, `hell` and `repeats` schedules, in both a
+`masterless` and a `majority` cluster. The exit status is 1 if an invariant is violated.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("first", type=int)
     parser.add_argument("last", type=int)
-    parser.add_argument("--faults", nargs="+", choices=NAMES, default=("pauses", "hangs", "hell"))
+    parser.add_argument(
+        "--faults", nargs="+", choices=NAMES, default=("pauses", "hangs", "hell", "repeats")
+    )
     parser.add_argument("--architecture", nargs="+", choices=ARCHITECTURES, default=ARCHITECTURES)
     parser.add_argument("--seconds", type=int, default=30, help="duration of the faults")
     parser.add_argument("--rooms", type=int, help="number of rooms (default: random)")

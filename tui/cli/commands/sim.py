@@ -59,6 +59,7 @@ SCHEDULES: Final = (
     "steps",
     "hangs",
     "voters",
+    "repeats",
 )
 """Copy of `cluster.sim.options.FaultProfile`, which is too slow to import for `--help`."""
 NODES: Final = (3, 1_000)
