@@ -72,7 +72,12 @@ from cluster.lab.readiness import (
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
-from cluster.values.faults import ONE_WAY, FaultCommand
+from cluster.values.fault_actions import (
+    FaultRequest,
+    ToggledFault,
+    resolve_toggle,
+)
+from cluster.values.faults import FaultCommand
 from cluster.values.members import Address, NodeId
 
 _lab_numbers: Final = count(1)
@@ -290,57 +295,50 @@ class Lab:
 
     # --- actions ---------------------------------------------------------------------------------
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
-        """Run a fault command from `cluster.values.faults`, and return a status message.
-
-        `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
-        `slow` takes a node and a delay in milliseconds.
-        """
-        node_actions: dict[str, _Action] = {
+    async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
+        """Inject or end a fault, and return a status message."""
+        fault = resolve_toggle(request, self.has_fault)
+        node_actions: dict[FaultCommand, _Action] = {
             "kill": self.kill,
             "start": self.restart,
-            "pause": self.resume if self.would_heal_fault(order, nodes) else self.pause,
+            "pause": self.pause,
             "resume": self.resume,
-            "isolate": self.links.heal
-            if self.would_heal_fault(order, nodes)
-            else self.links.isolate,
+            "isolate": self.links.isolate,
+            "heal": self.links.heal,
             "wipe": self.wipe,
+            "drain": self.drain,
             "leave": self.leave,
         }
-        match order, nodes:
-            case _, (name,) if order in node_actions:
+        match fault.order, fault.nodes:
+            case order, (name,) if order in node_actions:
                 return await node_actions[order](name)
             case "cut", (a, b):
-                return await self.links.cut(a, b)
-            case "cut", (a, arrow, b) if arrow == ONE_WAY:
-                return await self.links.cut(a, b, one_way=True)
+                return await self.links.cut(a, b, one_way=fault.one_way)
             case "partition", side:
                 return await self.links.partition(side)
-            case "heal" | "reconnect", _:
-                return await self.links.heal(undoable=order == "heal")
-            case "add", _:
+            case "heal" | "reconnect", ():
+                return await self.links.heal(undoable=fault.order == "heal")
+            case "add", ():
                 return await self.add_node()
-            case "undo", _:
+            case "undo", ():
                 return await self.undo()
-            case "lose", (percent,) if percent.isdecimal():
-                return await self.links.set_packet_loss(int(percent))
-            case "slow", (name, delay_ms) if delay_ms.isdecimal():
-                return await self.links.set_packet_delay(name, int(delay_ms))
+            case "lose", ():
+                return await self.links.set_packet_loss(fault.amount)
+            case "slow", (name,):
+                return await self.links.set_packet_delay(name, fault.amount)
             case _:
                 raise LabError(
-                    f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
+                    f"A live cluster does not support the command `{fault.text}`.",
                     kind="unsupported-order",
                 )
 
-    def would_heal_fault(self, command: FaultCommand, nodes: tuple[NodeId, ...]) -> bool:
-        """Return whether a fault command would now end a fault instead of injecting one."""
-        match command, nodes:
-            case "pause", (name,):
-                return self.is_paused(name)
-            case "isolate", (name,):
-                return self.links.is_isolated(name)
-            case _:
-                return command in ("start", "resume", "heal", "reconnect", "undo")
+    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
+        from cluster.compat.adapters.faults import inject
+
+        return await inject(self, order, *nodes)
+
+    def has_fault(self, kind: ToggledFault, name: NodeId) -> bool:
+        return self.is_paused(name) if kind == "pause" else self.links.is_isolated(name)
 
     async def kill(self, name: NodeId) -> OutcomeMessage:
         """Kill a node with SIGKILL, and return a status message."""
@@ -349,8 +347,11 @@ class Lab:
         return message
 
     async def wipe(self, name: NodeId) -> OutcomeMessage:
-        """Kill a node with SIGKILL and delete its data directory. Return a status message."""
-        await self._kill(name)
+        """Kill a node with SIGKILL if it is running, and delete its data directory. Return a status
+        message.
+        """
+        if self.is_running(name) or self.nodes.get(name).starting:
+            await self._kill(name)
         node = self.nodes.get(name)
         self._facts.emit(FaultInjected("wipe", name))
         node.wiped = True
@@ -389,9 +390,9 @@ class Lab:
         """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.create_node()
         try:
-            await self._run_concurrently(
-                [self._start_node(node, self.nodes.seed_addresses_for(node.name))]
-            )
+            # The cuts must apply first, or the new node would connect the sides of a split.
+            await self.links.sync_faults()
+            await self._run_concurrently([self._start_node(node, self._seeds_for(node.name))])
         except BaseException:
             # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.remove_node(node)
@@ -400,6 +401,16 @@ class Lab:
         await self.links.sync_faults()
         self._push_undo(f"remove {node.name}", node.name, self._leave, expected_running=True)
         return f"{node.name} was started and is joining the cluster."
+
+    async def drain(self, name: NodeId) -> OutcomeMessage:
+        """Make a node move its partitions to other nodes, and return a status message."""
+        if self.nodes.process(name).paused:
+            raise LabError(
+                f"{name} cannot drain while it is paused. Resume it first.", kind="paused"
+            )
+        address = self.nodes.get(name).http_address
+        await await_node_response(address, LocalApiClient(address).set_draining())
+        return f"{name} is moving its partitions to other nodes."
 
     async def leave(self, name: NodeId) -> OutcomeMessage:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
@@ -445,7 +456,7 @@ class Lab:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
             raise LabError(f"{name} is already running.", kind="already-running")
-        seeds = self.nodes.seed_addresses_for(name)
+        seeds = self._seeds_for(name)
         try:
             await self._run_concurrently([self._start_node(node, seeds)])
         except LabError as error:
@@ -508,6 +519,9 @@ class Lab:
             write_members(self.root, self.nodes.names())
 
     # --- starting and monitoring processes -------------------------------------------------------
+
+    def _seeds_for(self, name: NodeId) -> tuple[Address, ...]:
+        return self.nodes.seed_addresses_for(name, self.links.unreachable_peers(name))
 
     async def _start_node(self, node: LabNode, seeds: tuple[Address, ...]) -> None:
         self._check_not_stopped()

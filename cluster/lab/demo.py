@@ -40,7 +40,12 @@ from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import (
+    FaultAction,
+    FaultRequest,
+    Toggle,
+    resolve_toggle,
+)
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Durability
 
@@ -137,11 +142,11 @@ class Demo:
 
     # --- actions, which return a status message or raise LabError -------------------------------
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
-        """Run a fault command as `Lab.inject` does. If it ends a fault, check for lost writes."""
-        ends_fault = self.lab.would_heal_fault(order, nodes)
-        message = await self.lab.inject(order, *nodes)
-        if ends_fault:
+    async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
+        """Inject or end a fault. After a repair, check for lost writes."""
+        fault = resolve_toggle(request, self.lab.has_fault)
+        message = await self.lab.apply_fault(fault)
+        if fault.is_repair:
             if self._audit_task is not None:
                 self._audit_task.cancel()
             self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
@@ -152,18 +157,18 @@ class Demo:
 
     async def restart(self, name: NodeId) -> OutcomeMessage:
         """Restart a killed node with the same name, data directory and ports."""
-        return await self.inject("start", name)
+        return await self.apply_fault(FaultAction("start", (name,)))
 
     async def pause(self, name: NodeId) -> OutcomeMessage:
         """Pause a node with SIGSTOP, or resume it if it is already paused."""
-        return await self.inject("pause", name)
+        return await self.apply_fault(Toggle(FaultAction("pause", (name,))))
 
     async def resume(self, name: NodeId) -> OutcomeMessage:
-        return await self.inject("resume", name)
+        return await self.apply_fault(FaultAction("resume", (name,)))
 
     async def isolate(self, name: NodeId) -> OutcomeMessage:
         """Cut all links between a node and its peers, or heal them if the node is already isolated."""
-        return await self.inject("isolate", name)
+        return await self.apply_fault(Toggle(FaultAction("isolate", (name,))))
 
     async def cut_link(self, a: NodeId, b: NodeId) -> OutcomeMessage:
         return await self.lab.links.cut(a, b)
@@ -173,7 +178,7 @@ class Demo:
         return await self.lab.links.partition(side)
 
     async def heal(self) -> OutcomeMessage:
-        return await self.inject("heal")
+        return await self.apply_fault(FaultAction("heal"))
 
     async def add_node(self) -> OutcomeMessage:
         return await self.lab.add_node()
@@ -182,7 +187,7 @@ class Demo:
         return await self.lab.leave(name)
 
     async def undo(self) -> OutcomeMessage:
-        return await self.inject("undo")
+        return await self.apply_fault(FaultAction("undo"))
 
     async def check_lost_writes(self, sample_size: int = 0) -> LostWriteReport:
         """Check for lost writes by reading back quiz answers that the cluster acknowledged. Report

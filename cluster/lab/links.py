@@ -151,9 +151,13 @@ class LabNetworkFaults:
     def is_isolated(self, name: NodeId) -> bool:
         return self._cuts.find_isolating_cut(name) is not None
 
+    def unreachable_peers(self, name: NodeId) -> frozenset[NodeId]:
+        """Return the nodes whose link with the node `name` is cut in both directions."""
+        return self._cuts.nodes_cut_off_from(name, self._nodes.names())
+
     async def isolate(self, name: NodeId) -> OutcomeMessage:
         """Cut all links between a node and its peers. Clients can still reach the node."""
-        self._nodes.process(name)
+        self._nodes.get(name)
         return await self._apply_cut(
             LinkCut("isolate", frozenset((name,))), f"{name} was isolated."
         )
@@ -252,7 +256,7 @@ class LabNetworkFaults:
             raise LabError(
                 f"The delay must be between 0 and {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
             )
-        self._nodes.process(name)
+        self._nodes.get(name)
         if not delay_ms and name not in self._delays_ms:
             raise LabError(
                 f"{name} has no injected delay. To add a delay, specify a duration, such as 1 s.",

@@ -459,6 +459,11 @@ class LabNodes:
             raise LabError(f"{name} is not running. Restart it first.", kind="not-running")
         return process
 
-    def seed_addresses_for(self, name: NodeId) -> tuple[Address, ...]:
-        """Return the gossip addresses of up to `SEEDS` running nodes other than `name`."""
-        return tuple(node.gossip for node in self.running() if node.name != name)[:SEEDS]
+    def seed_addresses_for(
+        self, name: NodeId, unreachable: frozenset[NodeId] = frozenset()
+    ) -> tuple[Address, ...]:
+        """Return the gossip addresses of up to `SEEDS` running nodes other than `name`. The
+        `unreachable` nodes come last.
+        """
+        nodes = sorted(self.running(), key=lambda node: node.name in unreachable)
+        return tuple(node.gossip for node in nodes if node.name != name)[:SEEDS]

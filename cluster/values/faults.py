@@ -2,7 +2,8 @@
 
 The dashboard, the command line, the HTTP API, slide decks, the launcher and the simulator all read
 this table. To add a fault, add a row here and implement it in `cluster.sim.faults`. For real nodes,
-also implement it in `cluster.lab` or `cluster.runtime.network.faults`.
+also implement it in `cluster.lab` or `cluster.runtime.network.faults`. `fault_actions` parses
+the commands.
 """
 
 from __future__ import annotations
@@ -87,7 +88,7 @@ _ROWS: Final = (
     Fault("pause", "node", "resume", "paused", "suspend a process (SIGSTOP)",
           ("lab", "simulator", "dashboard", "deck"), ended="resumed", makes_unresponsive=True, progress_text="pausing {}"),
     Fault("resume", "node", "pause", "resumed", "resume a paused process (SIGCONT)",
-          ("lab", "simulator", "deck"), progress_text="resuming {}"),
+          ("lab", "simulator", "dashboard", "deck"), progress_text="resuming {}"),
     Fault("cut", "pair", "heal", "cut off", "cut the link between two nodes",
           ("lab", "node", "simulator", "dashboard", "shell", "deck"), makes_unresponsive=True, progress_text="cutting the link between {}"),
     Fault("isolate", "node", "heal", "cut off", "cut every link of one node",
@@ -105,15 +106,17 @@ _ROWS: Final = (
           ("lab", "node", "simulator", "dashboard", "shell", "deck"), "slow", makes_unresponsive=True,
           progress_text="slowing {} down"),
     Fault("wipe", "node", "start", "lost its disk", "kill a process and erase its data",
-          ("lab", "simulator", "deck"), makes_unresponsive=True, destructive=True),
+          ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, destructive=True,
+          progress_text="wiping {}"),
     Fault("join", "nothing", "leave", "joins", "start one more node",
           ("lab", "simulator", "dashboard", "deck"), "add", progress_text="adding a node"),
     Fault("drain", "node", "undrain", "is being drained",
-          "move a node's data away and keep it running", ("lab", "simulator", "deck")),
+          "move a node's data away and keep it running", ("lab", "simulator", "dashboard", "deck"),
+          progress_text="draining {}"),
     Fault("undrain", "node", "drain", "owns partitions again", "let a drained node own keys again",
           ("lab",)),
     Fault("leave", "node", "join", "leaves", "move a node's data away and stop it",
-          ("lab", "simulator", "deck"), makes_unresponsive=True),
+          ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, progress_text="asking {} to leave"),
     Fault("forget", "node", "start", "was forgotten", "kill a process and remove it from the cluster permanently",
           ("simulator",), makes_unresponsive=True, destructive=True),
     Fault("rot", "node", "heal", "has a corrupt disk", "corrupt some records on a disk",

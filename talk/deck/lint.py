@@ -288,9 +288,9 @@ def _check_untriggerable_cues(
 
     Such a cue waits for a condition on a node, but no action affects that node.
     """
-    if any(act.verb in ("partition", "undo", "heal") for act in actions):
+    if any(act.verb in ("partition", "undo", "heal", "reconnect") for act in actions):
         return
-    touched = {name for act in actions for arg in act.args for name in arg.split(",")}
+    touched = {name for act in actions for name in act.targets}
     for cue in slide.cues:
         condition = cue.trigger.predicate
         for name in condition.args if condition and _requires_nonzero_value(condition) else ():

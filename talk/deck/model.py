@@ -6,11 +6,17 @@ element keeps its source line number, so that later errors can refer to it.
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Final, Literal, TypeVar
 
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
+from cluster.values.fault_actions import (
+    FAULT_VERBS,
+    FaultAction,
+    parse_fault,
+)
 from talk.deck.limits import replace_control_chars
 
 Relation = Literal[">", ">=", "<=", "<", "="]
@@ -164,7 +170,7 @@ class CueTrigger(Struct, frozen=True):
     predicate: Predicate | None = None
 
 
-class Act(Struct, frozen=True, tag="act"):
+class Act(Struct, frozen=True, tag="act", dict=True):
     """A scripted action on the cluster, such as `kill n4`. `verb` is a key of
     `talk.deck.vocabulary.VERBS`.
     """
@@ -177,6 +183,16 @@ class Act(Struct, frozen=True, tag="act"):
     def command_text(self) -> str:
         """The action in deck syntax, such as `kill n4`."""
         return " ".join((self.verb, *self.args))
+
+    @cached_property
+    def fault(self) -> FaultAction | None:
+        """The fault that the action injects or ends, or None for any other action."""
+        return parse_fault(self.command_text) if self.verb in FAULT_VERBS else None
+
+    @property
+    def targets(self) -> tuple[str, ...]:
+        """The arguments that can be names of nodes or rooms."""
+        return self.args if self.fault is None else self.fault.nodes
 
 
 class Wait(Struct, frozen=True, tag="wait"):

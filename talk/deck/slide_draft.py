@@ -7,6 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.values.fault_actions import (
+    InvalidFaultError,
+    resolve_nodes,
+)
 from talk.deck.comments import DeckCommand, DeckSetting
 from talk.deck.grammar.claim_block import parse_claim
 from talk.deck.grammar.conditions import parse_node_number, parse_room_number
@@ -361,16 +365,15 @@ class SlideDraft:
             state.need, state.added = self._need, 0
             state.filled.clear()
         acts = [step for cue in self._cues for step in cue.steps if isinstance(step, Act)]
-        state.added += sum(act.verb == "add" for act in acts)
+        for act in acts:
+            if act.verb == "add":
+                state.added += 1
+            with self.context.collect_errors():
+                self._check_listed_sides(act, state.need.nodes + state.added)
         state.filled |= {act.args[0] for act in acts if act.verb == "fill"}
         nodes = state.need.nodes + state.added
         cluster_actions = [act for act in acts if act.verb != BEAM]
-        references = [
-            (name, act.line)
-            for act in cluster_actions
-            for arg in act.args
-            for name in arg.split(",")
-        ]
+        references = [(name, act.line) for act in cluster_actions for name in act.targets]
         for condition, line in self._conditions_with_line_numbers():
             references += [(name, line) for name in condition.args if not condition.beam]
         for name, line in dict.fromkeys(references):
@@ -383,6 +386,15 @@ class SlideDraft:
                     raise self._starting_file.error(
                         line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )
+
+    def _check_listed_sides(self, act: Act, node_count: int) -> None:
+        """Raise `DeckError` if a split lists two sides that don't make up the cluster."""
+        if act.fault is None or not act.fault.other_side:
+            return
+        try:
+            resolve_nodes(act.fault, [f"n{number + 1}" for number in range(node_count)])
+        except InvalidFaultError as error:
+            raise self._starting_file.error(act.line, str(error)) from None
 
     def _conditions_with_line_numbers(self) -> list[tuple[Predicate, int]]:
         conditions = [(claim.predicate, claim.line) for claim in self._claims if claim.predicate]

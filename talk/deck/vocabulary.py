@@ -96,7 +96,7 @@ VERBS: Final[dict[str, ActionSyntax]] = {
             "drop", "FROM TO KIND", 3, 5, "drop a held message, or the next one (simulator only)"
         ),
         ActionSyntax("hold", "FROM TO KIND", 3, 5, "hold the next such message (simulator only)"),
-        ActionSyntax("undo", "", 0, 0, "undo all faults that were injected into the cluster"),
+        ActionSyntax("undo", "", 0, 0, "undo the latest fault"),
         ActionSyntax(
             "play", "PAIR", 1, 1, "run both variants of a do/don't experiment in simulation"
         ),

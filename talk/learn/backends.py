@@ -13,11 +13,13 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
 from cluster.lab.lab_facts import LabError
-from cluster.sim.interactive.commands import ManualFault, UserAction
+from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import (
+    FaultRequest,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
@@ -44,7 +46,7 @@ class LessonBackend(TalkBackend, Steppable, Protocol):
         """Send a read or a write to its node, and return the operation with its result."""
         ...
 
-    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
         ...
 
@@ -146,8 +148,8 @@ class SimulatedLessonBackend(SimulatedBackend):
             self._finished_after[len(self.operations)] = len(world.done)
             self.operations.append(self._sent[result.number])
 
-    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
-        return self._apply_user_action(ManualFault(fault, ",".join(nodes)))
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
+        return self._apply_user_action(request)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (watched := self._watched) is None:

@@ -6,7 +6,9 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from cluster.values.faults import ORDERS, FaultCommand
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.steps import ANY, StepCommand, parse_step
 from talk.deck.model import Act
 from tui.view.key_operation import KeyOperation
@@ -52,19 +54,25 @@ def user_input_for_action(action: Act | None) -> KeyOrCommand:
             return KeyOrCommand("enter")
 
 
-def matches_fault(
-    action: Act, fault: FaultCommand, targets: Collection[str], members: Collection[str]
-) -> bool:
+def matches_fault(action: Act, fault: FaultAction, members: Collection[str]) -> bool:
     """Return whether the fault that the user requested matches `action`, the first action of a cue."""
-    if fault == "undo":
-        return action.verb in _REPAIRS
-    if fault == "reconnect":
-        return action.verb == "heal"
-    expected = {name for arg in action.args for name in arg.split(",")}
-    if fault == "partition" and set(targets) == set(members) - expected:
-        targets = expected  # Either side describes the same split.
-    resumes = action.verb == "resume" and fault == "pause"
-    return (resumes or ORDERS.get(action.verb) == fault) and set(targets) == expected
+    expected = action.fault
+    if expected is None:
+        return False
+    targets = set(expected.nodes)
+    match fault.order, expected.order:
+        case "undo", order:
+            return order in _REPAIRS
+        case "reconnect", "heal":
+            return True
+        case "pause", "resume":
+            return fault.nodes == expected.nodes
+        case "partition", "partition":  # Either side describes the same split.
+            return set(fault.nodes) in (targets, set(members) - targets)
+        case "cut", "cut" if not fault.one_way and not expected.one_way:
+            return set(fault.nodes) == targets
+        case _:
+            return fault == expected
 
 
 def matches_step_command(action: Act, command: StepCommand) -> bool:

@@ -11,7 +11,9 @@ from cluster.config import ProfileName
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import (
+    FaultRequest,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act, ClusterSpec
@@ -72,10 +74,10 @@ class LiveLessonBackend(LiveBackend):
     async def step_and_describe(self, command: StepCommand) -> ActionSummary:  # noqa: ARG002
         raise LabError(f"real nodes have no step mode; run {PROGRAM} learn --sim")
 
-    async def inject(self, fault: FaultCommand, *nodes: NodeId) -> ActionSummary:
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         if self._demo is None:
             raise LabError(NO_CLUSTER)
-        return await self._demo.inject(fault, *nodes)
+        return await self._demo.apply_fault(request)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:

@@ -14,7 +14,10 @@ from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import (
+    FaultRequest,
+    requested_fault,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
@@ -36,12 +39,12 @@ class LessonUserActions:
     def __init__(self, get_session: Callable[[], LessonSession | None]) -> None:
         self._session = get_session
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> ActionSummary:
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         session = self._require_ready_session()
-        members = session.performance.view.nodes
-        if self._try_start_cue(session, lambda act: matches_fault(act, order, nodes, members)):
+        fault, members = requested_fault(request), session.performance.view.nodes
+        if self._try_start_cue(session, lambda act: matches_fault(act, fault, members)):
             return ""
-        message = await session.backend.inject(order, *nodes)
+        message = await session.backend.apply_fault(request)
         session.state.record_unplanned_change(f"You changed the cluster: {message.rstrip('.')}.")
         return "" if session.state.detour else message
 

@@ -13,15 +13,15 @@ from collections import deque
 from time import monotonic_ns
 from typing import Final
 
-from msgspec.structs import replace
-
 from cluster.config import ProfileName, TimeUs
 from cluster.facts import Fact, PulseReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
@@ -213,42 +213,23 @@ class LiveBackend:
         if self._demo is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
         try:
-            args = [await self._resolve_node_name(self._demo, arg) for arg in act.args]
-            return ActionResult(
-                await self._perform_action(self._demo, replace(act, args=tuple(args)))
-            )
+            if act.fault is not None:
+                fault = await self._resolve_master(self._demo, act.fault)
+                return ActionResult(await self._demo.apply_fault(fault))
+            return ActionResult(await self._perform_cluster_action(self._demo, act))
         except LabError as error:
             raise TalkBackendError(str(error)) from None
 
-    async def _resolve_node_name(self, demo: Demo, arg: str) -> str:
-        if arg != MASTER:
-            return arg
-        self._master = self._master or await demo.lab.find_master()
-        if self._master is None:
+    async def _resolve_master(self, demo: Demo, fault: FaultAction) -> FaultAction:
+        if MASTER not in fault.nodes:
+            return fault
+        master = self._master = self._master or await demo.lab.find_master()
+        if master is None:
             raise LabError("No node is currently the master. Specify a node, such as n1.")
-        return self._master
-
-    async def _perform_action(self, demo: Demo, action: Act) -> ActionSummary:
-        match action.verb, [NodeId(arg) for arg in action.args]:
-            case "pause", [name]:  # In a cue, `pause` must never toggle to resume.
-                return await demo.lab.pause(name)
-            case "isolate", [name]:
-                return await demo.lab.links.isolate(name)
-            case "partition", [side]:
-                return await demo.partition(tuple(map(NodeId, side.split(","))))
-            case verb, names if verb in ORDERS and verb not in ("lose", "slow", "drain"):
-                return await demo.inject(ORDERS[verb], *names)
-            case _:
-                return await self._perform_cluster_action(demo, action)
+        return fault.with_node_names(lambda name: master if name == MASTER else name)
 
     async def _perform_cluster_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, action.args:
-            case "lose", (share,):
-                return await demo.lab.links.set_packet_loss(parse_loss_percent(share))
-            case "slow", (name, time):
-                return await demo.lab.links.set_packet_delay(NodeId(name), parse_delay_ms(time))
-            case "drain", (name,):
-                return await self._drain_node(demo, NodeId(name))
             case "put", (count,):
                 before = demo.workload.acknowledged
                 await demo.workload.write_extra_quiz_answers(int(count))
@@ -268,19 +249,6 @@ class LiveBackend:
                 return f"crashed {room}"
             case verb, _:
                 raise LabError(f"A live cluster does not support {verb}.")
-
-    async def _drain_node(self, demo: Demo, name: NodeId) -> ActionSummary:
-        from cluster.api.http_client import HttpApiClient, HttpApiError
-
-        api = demo.http_addresses_by_node().get(name)
-        if api is None:
-            raise LabError(f"{name} is not running.")
-        try:
-            async with HttpApiClient(api) as operator:
-                await operator.set_draining()
-        except HttpApiError as error:
-            raise LabError(str(error)) from None
-        return f"{name} is moving its partitions to other nodes."
 
     async def pass_time(self, duration_us: int) -> None:
         await asyncio.sleep(duration_us / 1e6)

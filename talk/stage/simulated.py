@@ -16,13 +16,12 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName, TimeUs
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
+from cluster.sim.interactive.commands import Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.store.ring import build_architecture_ring
-from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
 from cluster.values.steps import STEP_SYNTAX, parse_step
@@ -142,6 +141,9 @@ class SimulatedBackend:
         watched = self._watched
         if watched is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
+        if act.fault is not None:
+            fault = act.fault.with_node_names(lambda name: self._resolve_node_name(watched, name))
+            return ActionResult(self._apply_action(watched, fault))
         act = replace(act, args=tuple(self._resolve_node_name(watched, arg) for arg in act.args))
         return ActionResult(self._perform_action(watched, act))
 
@@ -159,18 +161,8 @@ class SimulatedBackend:
             case "crash":
                 world.players.crash_room(args[0])
                 return f"crashed {args[0]}"
-            case "lose":
-                return self._apply_action(
-                    world, ManualFault("lose", str(parse_loss_percent(args[0])))
-                )
-            case "slow":
-                return self._apply_action(
-                    world, ManualFault("slow", f"{args[0]},{parse_delay_ms(args[1])}")
-                )
             case verb if verb in STEP_SYNTAX:
                 return self._apply_action(world, parse_step(action.command_text))
-            case verb if verb in ORDERS:
-                return self._apply_action(world, ManualFault(ORDERS[verb], ",".join(args)))
             case verb:
                 raise TalkBackendError(f"a simulated cluster does not support {verb}")
 

@@ -25,10 +25,13 @@ from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import PacketReceived, RequestReceived
 from cluster.sim.workers import SERVE
 from cluster.values import crdt
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.findings import Finding
 from tests.compat.names import HERE, old
 from tests.compat.support import run_python
-from tui.commands import InjectFault, ShowNode
+from tui.commands import ShowNode
 from tui.fold.fold import describe_fact, fold
 from tui.scene import Scene
 from tui.view.model import ClusterView, NodeView
@@ -274,9 +277,9 @@ async def test_fault_methods_inject_their_faults() -> None:
 
 def test_old_commands_are_current_commands_and_still_match() -> None:
     cut_link, on_node = old("tui.driving.commands:CutLink"), old("tui.driving.commands:OnNode")
-    assert cut_link(a="n1", b="n2") == InjectFault("cut", ("n1", "n2"))
+    assert cut_link(a="n1", b="n2") == FaultAction("cut", ("n1", "n2"))
     assert on_node("node", "n1") == ShowNode("n1")
-    assert not isinstance(InjectFault("heal"), cut_link)
+    assert not isinstance(FaultAction("heal"), cut_link)
     matched: list[tuple[str, str]] = []
     for command in (cut_link("n1", "n2"), on_node("kill", "n3"), on_node("node", "n4")):
         match command:

@@ -20,13 +20,15 @@ from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.sim.interactive.commands import (
     AdvanceTime,
-    ManualFault,
     Setup,
     SimCommand,
     SimResponse,
 )
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from tui.dashboard.key_operations import choose_coordinator
@@ -81,7 +83,7 @@ class Tutorial:
             self._send(AdvanceTime(min(end, self.now + STEP_US), within_us=60 * SECOND))
 
     def inject(self, fault: FaultCommand, node: NodeId) -> None:
-        self._send(ManualFault(fault, node))
+        self._send(parse_fault(f"{fault} {node}"))
 
     def put(self, key: str, value: str) -> str:
         """Store a key-value pair as the dashboard's `w` shortcut does, and return the message that

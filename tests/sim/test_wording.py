@@ -8,30 +8,33 @@ import pytest
 
 from cluster.config import DEMO, SECOND
 from cluster.sim.cluster import NotReachedError, SimulatedCluster
-from cluster.sim.interactive.commands import ManualFault, Rewind, Setup
+from cluster.sim.interactive.commands import Rewind, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START, World
+from cluster.values.fault_actions import (
+    FaultAction,
+    parse_fault,
+)
 
 pytestmark = pytest.mark.wording
 
 RESPONSES = [
-    (ManualFault("undo"), "nothing to undo"),
-    (ManualFault("kill", "n2"), "killed n2"),
-    (ManualFault("start", "n2"), "restarted n2"),
-    (ManualFault("cut", "n1,n2"), "cut the link between n1 and n2"),
-    (ManualFault("partition", "n1,n9"), "there is no node 'n9'"),
-    (ManualFault("partition", "n1,n2,n3"), "a partition needs nodes on both sides"),
-    (ManualFault("heal"), "healed all links"),
-    (ManualFault("heal"), "no link is cut"),
-    (ManualFault("lose", "20"), "set the packet loss to 20 %"),
-    (ManualFault("undo"), "undid the packet loss"),
-    (ManualFault("lose", "0"), "no packet loss is being injected"),
-    (ManualFault("lose", "91"), "packet loss must be between 0 and 90 %"),
-    (ManualFault("lose", "half"), "'half' is not a whole number"),
-    (ManualFault("add"), "added n4"),
-    (ManualFault("leave", "n3"), "asked n3 to leave the cluster"),
+    (parse_fault("undo"), "nothing to undo"),
+    (parse_fault("kill n2"), "killed n2"),
+    (parse_fault("start n2"), "restarted n2"),
+    (parse_fault("cut n1,n2"), "cut the link between n1 and n2"),
+    (parse_fault("partition n1,n9"), "there is no node 'n9'"),
+    (parse_fault("partition n1,n2,n3"), "a partition needs nodes on both sides"),
+    (parse_fault("heal"), "healed all links"),
+    (parse_fault("heal"), "no link is cut"),
+    (parse_fault("lose 20%"), "set the packet loss to 20 %"),
+    (parse_fault("undo"), "undid the packet loss"),
+    (parse_fault("lose nothing"), "no packet loss is being injected"),
+    (FaultAction("lose", amount=91), "packet loss must be between 0 and 90 %"),
+    (parse_fault("add"), "added n4"),
+    (parse_fault("leave n3"), "asked n3 to leave the cluster"),
     (Rewind(START + SECOND), ""),
-    (ManualFault("add"), "a rewind is in progress; wait until it finishes"),
+    (parse_fault("add"), "a rewind is in progress; wait until it finishes"),
 ]
 """Commands for one session, in order, and the text of each response."""
 

@@ -8,8 +8,10 @@ from collections.abc import Callable
 from textual.pilot import Pilot
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import FaultCommand
-from cluster.values.members import NodeId
+from cluster.values.fault_actions import (
+    FaultRequest,
+    requested_fault,
+)
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
@@ -37,8 +39,8 @@ class FakeHands:
         self.done.append(request)
         return f"{request}, done"
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> str:
-        return await self._act(" ".join((order, *nodes)))
+    async def apply_fault(self, request: FaultRequest) -> str:
+        return await self._act(requested_fault(request).text)
 
     async def stop(self) -> None:
         self.done.append("stop")

@@ -91,6 +91,8 @@ class Simulation:
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
         self._world = World(seed, config)
+        self._split_sides: list[tuple[NodeId, ...]] = []
+        """The listed side of each active split. An added node is on the other side."""
         self._gate = MessageGate(self._world)
         if on_fact is not None:
             self._world.watchers.append(on_fact)
@@ -264,7 +266,8 @@ class Simulation:
     @_locked
     def wipe(self, node: str) -> None:
         """Kill a node and erase its disk."""
-        self.kill(node)
+        if self._host(node).node is not None:
+            self.kill(node)
         self._world.wipe_disk(node)
 
     @_locked
@@ -272,7 +275,7 @@ class Simulation:
         """Restart a node that was killed."""
         if self._host(node).node is not None:
             raise ClusterError(f"{node} is already running", "already-running")
-        self._world.start(node, self._seeds())
+        self._world.start(node, self._seeds(node))
 
     @_locked
     def pause(self, node: str) -> None:
@@ -297,21 +300,28 @@ class Simulation:
         if not side or not rest:
             raise ClusterError("a partition needs nodes on both sides", "one-sided-partition")
         self._world.network.partition(side, rest)
+        self._split_sides.append(side)
 
     @_locked
     def heal(self) -> None:
         """End all network partitions."""
         self._world.network.heal()
+        self._split_sides.clear()
 
     @_locked
     def add(self) -> str:
         """Start an additional node, and return its name."""
         name = f"n{len(self.nodes) + 1}"
-        self._cluster.start(name, self._seeds())
+        for side in self._split_sides:
+            self._world.network.partition(side, (NodeId(name),))
+        self._cluster.start(name, self._seeds(name))
         return name
 
-    def _seeds(self) -> tuple[str, ...]:
-        return tuple(node for node in self.nodes if self._host(node).running)[:3]
+    def _seeds(self, name: str) -> tuple[str, ...]:
+        """Return the nodes through which a node joins, preferring those on its side of a split."""
+        running = [NodeId(node) for node in self.nodes if self._host(node).running]
+        running.sort(key=lambda node: self._world.network.is_cut(NodeId(name), node))
+        return tuple(running[:3])
 
     def _host(self, node: str) -> Host:
         check_type("a node", node, str, 'a name such as "n1"')

@@ -1,27 +1,34 @@
-"""The old interface for injecting faults, which had one method and one command for each fault."""
+"""The old interfaces for injecting faults: one method for each fault, and `inject` with strings."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from inspect import getattr_static
 from typing import Any
 
+from cluster.compat.adapters.faults import fault_from_words
 from cluster.compat.signatures import stand_in
+from cluster.values.fault_actions import (
+    FaultAction,
+    FaultRequest,
+    requested_fault,
+)
 from cluster.values.faults import ORDERS, FaultCommand
 from cluster.values.members import NodeId
-from tui.commands import InjectFault, ShowNode
-from tui.dashboard.actions import FaultInjector, FaultQueue
+from tui.commands import ShowNode
+from tui.dashboard.actions import FaultQueue
 from tui.view.model import ClusterView
 
 
 def _on_node(order: FaultCommand) -> Callable[..., Any]:
-    async def method(self: FaultInjector, name: NodeId) -> str:
+    async def method(self: Any, name: NodeId) -> str:
         return await self.inject(order, name)
 
     return method
 
 
 def _on_cluster(order: FaultCommand) -> Callable[..., Any]:
-    async def method(self: FaultInjector) -> str:
+    async def method(self: Any) -> str:
         return await self.inject(order)
 
     return method
@@ -31,22 +38,22 @@ kill, restart, pause, isolate = map(_on_node, ("kill", "start", "pause", "isolat
 heal, add, undo = map(_on_cluster, ("heal", "add", "undo"))
 
 
-async def cut(self: FaultInjector, a: NodeId, b: NodeId) -> str:
+async def cut(self: Any, a: NodeId, b: NodeId) -> str:
     return await self.inject("cut", a, b)
 
 
-async def partition(self: FaultInjector, side: tuple[NodeId, ...]) -> str:
+async def partition(self: Any, side: tuple[NodeId, ...]) -> str:
     return await self.inject("partition", *side)
 
 
-async def act(self: FaultInjector, verb: FaultCommand, name: str = "") -> str:
+async def act(self: Any, verb: FaultCommand, name: str = "") -> str:
     return await self.inject(verb, *(NodeId(node) for node in name.split(",") if node))
 
 
 class SimHands:
     """Injects faults into a simulated source."""
 
-    def __init__(self, source: FaultInjector) -> None:
+    def __init__(self, source: Any) -> None:
         self.inject = source.inject
 
     kill, restart, pause, isolate, cut, partition = kill, restart, pause, isolate, cut, partition
@@ -56,56 +63,78 @@ class SimHands:
         """Do nothing. The code that created the simulated source is responsible for stopping it."""
 
 
+class _OldInjector:
+    """Adapts a program's own injector, which implements or overrides `inject`."""
+
+    def __init__(self, injector: Any) -> None:
+        self._injector = injector
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._injector, name)
+
+    async def apply_fault(self, request: FaultRequest) -> str:
+        fault = requested_fault(request)
+        return await act(self._injector, fault.order, fault.compact_arguments)
+
+
+def _set_injector(queue: FaultQueue, injector: object) -> None:
+    # The restored `inject` of a current class is a descriptor, which isn't callable.
+    if callable(getattr_static(injector, "inject", None)):
+        injector = _OldInjector(injector)
+    vars(queue)["injector"] = injector
+
+
+queue_injector = property(lambda queue: vars(queue)["injector"], _set_injector)
+
+
 def queue_cut(self: FaultQueue, a: NodeId, b: NodeId) -> None:
-    self.submit_fault("cut", ClusterView(), a, b)
+    self.submit_fault(FaultAction("cut", (a, b)), ClusterView())
 
 
 def queue_partition(self: FaultQueue, side: tuple[NodeId, ...]) -> None:
-    self.submit_fault("partition", ClusterView(), *side)
+    self.submit_fault(FaultAction("partition", side), ClusterView())
 
 
 def queue_heal(self: FaultQueue) -> None:
-    self.submit_fault("heal", ClusterView())
+    self.submit_fault(FaultAction("heal"), ClusterView())
 
 
-def queue_do(current: Callable[..., None]) -> Callable[..., None]:
-    """Wrap `FaultQueue.do` so that it accepts the old arguments `action` and `selected`. `selected`
-    is None if no node is selected.
+def queue_do(self: FaultQueue, *args: Any, amount: int = 0, **kwargs: Any) -> None:
+    """Implement `do(order, view, *nodes)` and the older `do(action, view, selected)`. `selected` is
+    None if no node is selected.
     """
-
-    def wrapper(self: FaultQueue, *args: Any, **kwargs: Any) -> None:
-        names = ("action", "order", "view", "selected")
-        order, view, *nodes = (*args, *(kwargs.pop(name) for name in names if name in kwargs))
-        current(self, order, view, *(node for node in nodes if node is not None), **kwargs)
-
-    return wrapper
+    names = ("action", "order", "view", "selected")
+    order, view, *words = (*args, *(kwargs[name] for name in names if name in kwargs))
+    if order in ("lose", "slow"):
+        words.append(str(amount))
+    self.submit_fault(fault_from_words(order, words), view)
 
 
-def _command(order: FaultCommand, create: Callable[..., InjectFault], *fields: str) -> Any:
-    return stand_in(InjectFault, create, lambda command: command.order == order, fields)
+def _command(order: FaultCommand, create: Callable[..., FaultAction], *fields: str) -> Any:
+    return stand_in(FaultAction, create, lambda command: command.order == order, fields)
 
 
-def _cut_link(a: NodeId, b: NodeId) -> InjectFault:
-    return InjectFault("cut", (a, b))
+def _cut_link(a: NodeId, b: NodeId) -> FaultAction:
+    return FaultAction("cut", (a, b))
 
 
-def _split(side: tuple[NodeId, ...]) -> InjectFault:
-    return InjectFault("partition", side)
+def _split(side: tuple[NodeId, ...]) -> FaultAction:
+    return FaultAction("partition", side)
 
 
 CutLink = _command("cut", _cut_link, "a", "b")
 Split = _command("partition", _split, "side")
-Heal = _command("heal", lambda: InjectFault("heal"))
+Heal = _command("heal", lambda: FaultAction("heal"))
 first_node = property(lambda command: command.nodes[0])
 second_node = property(lambda command: command.nodes[1])
 
 
 class _NodeCommandType(type):
-    def __call__(cls, action: str, node: NodeId) -> InjectFault | ShowNode:
-        return InjectFault(ORDERS[action], (node,)) if action in ORDERS else ShowNode(node)
+    def __call__(cls, action: str, node: NodeId) -> FaultAction | ShowNode:
+        return FaultAction(ORDERS[action], (node,)) if action in ORDERS else ShowNode(node)
 
     def __instancecheck__(cls, command: object) -> bool:
-        if isinstance(command, InjectFault):
+        if isinstance(command, FaultAction):
             return command.order in ("kill", "start", "pause", "isolate")
         return isinstance(command, ShowNode)
 

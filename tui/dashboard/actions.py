@@ -11,11 +11,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, Protocol
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultCommand, describe_link
-from cluster.values.members import NodeId
+from cluster.values.fault_actions import (
+    FaultAction,
+    FaultRequest,
+    toggle_if_repeated,
+)
+from cluster.values.faults import BY_ORDER, describe_link
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.state import DashboardState
 from tui.keys import is_isolated
@@ -48,12 +53,9 @@ InjectionCall = Callable[[], Awaitable[Notice]]
 class FaultInjector(Protocol):
     """Injects faults into a cluster, and reverts them."""
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> Notice:
+    async def apply_fault(self, request: FaultRequest) -> Notice:
         """Inject a fault, and return a message in the past tense that describes it. Raises
         LabError.
-
-        For `lose`, the only argument is the percentage of packets. For `slow`, the node is followed
-        by the delay in milliseconds. Repeating `pause` or `isolate` reverts that fault.
         """
         ...
 
@@ -128,34 +130,24 @@ class FaultQueue:
             return self.injector
         return None
 
-    def submit_fault(
-        self, order: FaultCommand, view: ClusterView, *nodes: NodeId, amount: int = 0
-    ) -> None:
-        """Inject a fault into `nodes`. `amount` is the percentage for `lose` or the delay for
-        `slow`.
-        """
+    def submit_fault(self, fault: FaultAction, view: ClusterView) -> None:
+        """Inject a fault that the user entered. Repeating `pause` or `isolate` ends that fault."""
         injector = self._available_injector()
         if injector is None:
             return
+        order = fault.order
+        inject = partial(injector.apply_fault, toggle_if_repeated(fault))
         if order in ("undo", "reconnect"):
             notice = "Undoing the last action…" if order == "undo" else "Healing all links…"
-            self._start_injection(notice, lambda: injector.inject(order))
-            return
-        fault = BY_ORDER[order]
-        has_amount = fault.takes in ("share", "node and time")
-        if has_amount:
-            nodes = (*nodes, NodeId(str(amount)))
-        if self._needs_confirmation and not (fault.affects_network or order == "heal"):
+            self._start_injection(notice, inject)
+        elif self._needs_confirmation and not (BY_ORDER[order].affects_network or order == "heal"):
             self._show_notice(NO_PROCESS)
-        elif self._needs_confirmation and has_amount:
+        elif self._needs_confirmation and order in ("lose", "slow"):
             self._show_notice(ONLY_CUTS)
-        elif fault.takes != "nothing" and not nodes:
+        elif fault.takes == "node" and not fault.nodes:
             self._show_notice(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
         else:
-            targets = nodes if fault.takes != "nothing" else ()
-            self._confirm_or_inject(
-                _progress_notice(fault, view, targets), lambda: injector.inject(order, *targets)
-            )
+            self._confirm_or_inject(_progress_notice(fault, view), inject)
 
     def _confirm_or_inject(self, notice: str, action: InjectionCall) -> None:
         """Start injecting a fault. If the dashboard didn't start the cluster, ask the user for
@@ -238,19 +230,20 @@ def create_fault_queue(
     )
 
 
-def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
+def _progress_notice(fault: FaultAction, view: ClusterView) -> str:
     """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
     reverts that fault, so the wording depends on the node's state.
     """
-    notice = _IN_PROGRESS.get(fault.order or fault.kind, fault.progress_text)
+    notice = _IN_PROGRESS.get(fault.order, BY_ORDER[fault.order].progress_text)
+    nodes = fault.nodes
     node = view.nodes.get(nodes[0]) if nodes else None
-    if fault.takes == "node and time":
-        nodes = nodes[:1]
-    elif ONE_WAY in nodes:
+    if fault.takes == "share":
+        return capitalized(notice).format(fault.amount) + "…"
+    if fault.one_way:
         return f"Cutting {describe_link(nodes[0], nodes[-1], one_way=True)}…"
-    if fault.kind == "pause" and node is not None and node.process == "paused":
+    if fault.order == "pause" and node is not None and node.process == "paused":
         notice = _IN_PROGRESS["resume"]
-    elif fault.kind == "isolate" and node is not None and is_isolated(view, node.name):
+    elif fault.order == "isolate" and node is not None and is_isolated(view, node.name):
         notice = "healing the links of {}"
     separator = " and " if fault.takes == "pair" else ", "
     return capitalized(notice).format(separator.join(nodes)) + "…"

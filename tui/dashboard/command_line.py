@@ -6,12 +6,14 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.steps import StepCommand
 from tui.commands import (
     AddTimelineMark,
     ExplainTerm,
     GetKey,
-    InjectFault,
     InvalidCommandError,
     ParsedCommand,
     PressKey,
@@ -197,8 +199,8 @@ class CommandLine:
         match command:
             case PressKey(action):
                 self._run_shortcut(action)
-            case InjectFault(order, nodes, amount):
-                self._faults.submit_fault(order, self._feed.view, *nodes, amount=amount)
+            case FaultAction():
+                self._faults.submit_fault(command, self._feed.view)
             case ShowNode() | ShowRoom() | ExplainTerm():
                 self._state.selection = _selection_after_command(command, self._state.selection)
             case ShowKey() | PutKey() | GetKey() | Quorums():

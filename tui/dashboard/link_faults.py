@@ -10,7 +10,14 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import ONE_WAY, Direction, FaultCommand, describe_link
+from cluster.values.fault_actions import (
+    FaultAction,
+    FaultRequest,
+    Toggle,
+    ToggledFault,
+    resolve_toggle,
+)
+from cluster.values.faults import Direction, describe_link
 from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
 from tui.recording.playback import Notice
@@ -28,6 +35,10 @@ PROCESS_NOT_CONTROLLED: Final = (
 PeersByNode = Mapping[NodeId, tuple[NodeId, ...]]
 """For each node, the peers whose links it must cut or heal."""
 _ActiveCut = tuple[str, PeersByNode, Direction]
+
+
+def _describe_isolation(name: NodeId) -> str:
+    return f"the links of {name}"
 
 
 class LinkFaultInjector:
@@ -48,14 +59,22 @@ class LinkFaultInjector:
         self.unhealed: list[str] = []
         """A message for each cut that could not be healed on exit."""
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> Notice:
+    async def apply_fault(self, request: FaultRequest) -> Notice:
         """Cut or heal links. Raises LabError for any fault that affects a process."""
-        match order, nodes:
+        fault = resolve_toggle(request, self._has_fault)
+        match fault.order, fault.nodes:
             case "isolate", (name,):
-                return await self.isolate(name)
-            case "cut", (a, b):
+                if self._find_isolation(name) is not None:
+                    raise LabError(f"{name} is already isolated.", kind="already-cut")
+                others = self._nodes_outside((name,))
+                return await self._cut_between(_describe_isolation(name), (name,), others)
+            case "heal", (name,):
+                if (isolation := self._find_isolation(name)) is None:
+                    raise LabError(f"{name} is not isolated.", kind="not-cut")
+                return await self._revert_cut(isolation)
+            case "cut", (a, b) if not fault.one_way:
                 return await self.cut(a, b)
-            case "cut", (a, arrow, b) if arrow == ONE_WAY:
+            case "cut", (a, b):
                 link = describe_link(a, b, one_way=True)
                 return await self._apply_cut(link, {a: (b,)}, "out")
             case "partition", side:
@@ -66,18 +85,20 @@ class LinkFaultInjector:
                 return await self.undo()
             case (("lose" | "slow"), _):
                 raise LabError(ONLY_CUTS)
-            case _:
+            case _, nodes:
                 raise LabError(PROCESS_NOT_CONTROLLED.format(nodes[0] if nodes else "a new node"))
 
     async def isolate(self, name: NodeId) -> Notice:
         """Cut all network links of a node. If this dashboard has already isolated the node, restore
         the links instead.
         """
-        description = f"the links of {name}"
-        for cut in self._cuts:
-            if cut[0] == description:
-                return await self._revert_cut(cut)
-        return await self._cut_between(description, (name,), self._nodes_outside((name,)))
+        return await self.apply_fault(Toggle(FaultAction("isolate", (name,))))
+
+    def _has_fault(self, kind: ToggledFault, name: NodeId) -> bool:
+        return kind == "isolate" and self._find_isolation(name) is not None
+
+    def _find_isolation(self, name: NodeId) -> _ActiveCut | None:
+        return next((cut for cut in self._cuts if cut[0] == _describe_isolation(name)), None)
 
     async def cut(self, a: NodeId, b: NodeId) -> Notice:
         """Cut the link between two nodes in both directions."""

@@ -8,6 +8,9 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.faults import ORDERS
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
@@ -87,7 +90,10 @@ class Shortcuts:
         order = (
             undo_fault_command(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
         )
-        self.faults.submit_fault(order, self.feed.view, *((selected,) if selected else ()))
+        fault = FaultAction(order)
+        if fault.takes == "node" and selected is not None:
+            fault = FaultAction(order, (selected,))
+        self.faults.submit_fault(fault, self.feed.view)
 
     def _try_select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is

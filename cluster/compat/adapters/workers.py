@@ -17,6 +17,7 @@ from typing import Any, BinaryIO, Final, Generic
 
 import msgspec
 
+from cluster.compat.adapters.faults import EncodedFault, manual_fault
 from cluster.experiments.compare import simulated as compare
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.session import WatchSession
@@ -121,9 +122,11 @@ def serve_comparisons() -> int:
 
 def serve_frames(source: BinaryIO, sink: BinaryIO) -> int:
     """Run an interactive simulation. Return 2 if the first request isn't a `Setup`."""
-    decode, session = msgspec.msgpack.Decoder(SimCommand).decode, None
+    decode, session = msgspec.msgpack.Decoder(SimCommand | EncodedFault).decode, None
     while len(head := source.read(LENGTH_BYTES)) == LENGTH_BYTES:
         request = decode(source.read(int.from_bytes(head, "big")))
+        if isinstance(request, EncodedFault):
+            request = manual_fault(request.verb, request.subject)
         if session is None:
             if not isinstance(request, Setup):
                 return 2

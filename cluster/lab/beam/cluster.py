@@ -31,6 +31,11 @@ from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
 from cluster.lab.shortages import explain_shortages, require_open_files
 from cluster.runtime.process import StartedNode, kill_child
+from cluster.values.fault_actions import (
+    FaultRequest,
+    ToggledFault,
+    resolve_toggle,
+)
 from cluster.values.faults import FaultCommand
 from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
 
@@ -208,12 +213,19 @@ class BeamLab(Lab):
         await super().stop()
         await self.network.close()
 
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
-        """Run a fault command, in which `nK` also stands for the node with the number K."""
-        if order in UNSUPPORTED:
-            raise LabError(unsupported_fault_message(order), kind="unsupported-order")
+    async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
+        """Inject or end a fault, in which `nK` also stands for the node with the number K."""
+        fault = resolve_toggle(request, self.has_fault)
+        if fault.order in UNSUPPORTED:
+            raise LabError(unsupported_fault_message(fault.order), kind="unsupported-order")
+        return await super().apply_fault(fault.with_node_names(self._full_name))
+
+    def has_fault(self, kind: ToggledFault, name: NodeId) -> bool:
+        return super().has_fault(kind, self._full_name(name))
+
+    def _full_name(self, name: NodeId) -> NodeId:
         numbered = {f"n{node.number}": node.name for node in self.nodes.all()}
-        return await super().inject(order, *(numbered.get(name, name) for name in nodes))
+        return numbered.get(name, name)
 
     def log_path(self, name: NodeId) -> Path:
         return self.root / name / "log"

@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from cluster.compat.adapters.faults import ManualFault as ManualFault
 from cluster.config import (
     ArchitectureName,
     ProfileName,
@@ -20,7 +21,9 @@ from cluster.sim.interactive.manual_requests import (
     RequestResult,
 )
 from cluster.sim.options import FaultProfile
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import (
+    FaultRequest,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from cluster.values.versions import Versions
@@ -67,17 +70,6 @@ class StepOnce(Struct, frozen=True, tag="step"):
     within_us: int
 
 
-class ManualFault(Struct, frozen=True, tag="act"):
-    """A command from the user that injects or heals a fault."""
-
-    verb: FaultCommand
-    subject: str = ""
-    """The comma-separated arguments: usually one node, two nodes for `cut`, one side for
-    `partition`, a percentage for `lose`, or a node and milliseconds for `slow`. An amount of 0 ends
-    the fault.
-    """
-
-
 class Rewind(Struct, frozen=True, tag="rewind"):
     """A command that moves the simulation back to the time `to`. The simulation restarts from the
     beginning and replays the user's actions up to that time.
@@ -88,7 +80,7 @@ class Rewind(Struct, frozen=True, tag="rewind"):
     to: int
 
 
-UserAction = ManualFault | ManualRequest | StepCommand
+UserAction = FaultRequest | ManualRequest | StepCommand
 """A command that changes the course of a simulation, and that a replay must therefore repeat."""
 
 
@@ -109,7 +101,7 @@ SimCommand = Setup | Replay | AdvanceTime | StepOnce | Rewind | ReplicaQuery | U
 RejectionCode = Literal[
     "", "other", "rewinding", "unknown-node", "nothing-to-undo", "out-of-range", "invalid-link",
     "one-sided-partition", "already-running", "not-running", "not-paused", "too-many-nodes",
-    "not-a-number",
+    "already-paused", "already-cut", "paused", "loss-unchanged",
 ]  # fmt: skip
 """The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
 

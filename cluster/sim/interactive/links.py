@@ -24,10 +24,19 @@ from msgspec.structs import asdict, fields
 
 from cluster.config import SECOND, TimeUs
 from cluster.sim.faults import node_names
-from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
+from cluster.sim.interactive.commands import Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
-from cluster.values.faults import ORDERS
+from cluster.values.fault_actions import (
+    FAULT_VERBS,
+    FaultAction,
+    InvalidFaultError,
+    Toggle,
+    parse_fault,
+    requested_fault,
+    resolve_nodes,
+    toggle_if_repeated,
+)
 from cluster.values.steps import STEP_SYNTAX, StepCommand, parse_step
 
 DEFAULT_SETUP: Final = Setup(seed=1, nodes=5, duration_us=600 * SECOND)
@@ -126,7 +135,7 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
     if not re.fullmatch(r"([1-9][0-9]{0,2})?", lesson):
         raise ReplayLinkError(f"{lesson[:40]!r} is not the number of a lesson")
     setup = _parse_setup(named)
-    added = sum(isinstance(act, ManualFault) and act.verb == "add" for _, act in actions)
+    added = sum(act == FaultAction("add") for _, act in actions)
     if setup.nodes + added > NODES_MAX:
         raise ReplayLinkError(f"a link can have at most {NODES_MAX} nodes")
     if setup.faults == "calm":  # Other schedules can add nodes.
@@ -134,7 +143,20 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
         for _, action in actions:
             if isinstance(action, ManualRequest) and action.node not in names:
                 raise ReplayLinkError(f"there is no node {action.node!r}")
+        _check_listed_sides(actions, setup.nodes)
     return ReplayLink(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
+
+
+def _check_listed_sides(actions: tuple[tuple[int, UserAction], ...], node_count: int) -> None:
+    """Raise `ReplayLinkError` if a split lists two sides that don't make up the cluster."""
+    for _, action in actions:
+        if action == FaultAction("add"):
+            node_count += 1
+        elif isinstance(action, FaultAction) and action.other_side:
+            try:
+                resolve_nodes(action, node_names(node_count))
+            except InvalidFaultError as error:
+                raise ReplayLinkError(str(error)) from None
 
 
 def _parse_setup(url_params: dict[str, str]) -> Setup:
@@ -174,14 +196,17 @@ def _parse_timed_actions(texts: list[str]) -> tuple[tuple[int, UserAction], ...]
         try:
             # A negative number can't collide with a request that the user sends later.
             actions.append((_parse_time(time), _parse_action(command, -index)))
+        except InvalidFaultError as error:
+            raise ReplayLinkError(f"{command[:40]!r} is not a valid action: {error}") from None
         except ValueError:
             raise ReplayLinkError(f"{command[:40]!r} is not a valid action") from None
     return tuple(sorted(actions, key=lambda timed: timed[0]))
 
 
 def _format_action(action: UserAction) -> str:
-    if isinstance(action, ManualFault):
-        return f"{action.verb} {action.subject}".strip()
+    if isinstance(action, FaultAction | Toggle):
+        fault = requested_fault(action)
+        return f"{fault.order} {fault.compact_arguments}".strip()
     if isinstance(action, StepCommand):
         return action.text
     values = [action.value.decode()] if action.kind == "put" else []
@@ -194,6 +219,14 @@ def _format_action(action: UserAction) -> str:
     return shlex.join([action.kind, action.node, action.key.decode(), *values, *options])
 
 
+def _parse_link_fault(verb: str, arguments: str) -> FaultAction:
+    if not re.fullmatch(r"[a-z0-9 ,.%|>-]{0,100}", arguments):
+        raise ValueError(arguments)
+    if FaultAction(FAULT_VERBS[verb]).takes == "nothing":
+        arguments = ""  # Existing links can have an argument that has no effect, as in `add n6`.
+    return parse_fault(f"{verb} {arguments}")
+
+
 def _parse_action(text: str, request_id: int) -> UserAction:
     """Parse a fault (`kill n3`), a request (`put n1 KEY VALUE w=1`) or a step command. Raise
     `ValueError` if it is invalid.
@@ -201,9 +234,9 @@ def _parse_action(text: str, request_id: int) -> UserAction:
     verb, _, subject = text.partition(" ")
     if verb in STEP_SYNTAX:
         return parse_step(text)
-    # `add` alone adds a node. With arguments, it is a request that increments a counter.
-    if verb in ORDERS and re.fullmatch(r"[a-z0-9,>]{0,100}", subject):
-        return ManualFault(ORDERS[verb], subject)
+    # With a node and a key, `add` is a request that increments a counter.
+    if verb in FAULT_VERBS and not (verb == "add" and " " in subject.strip()):
+        return toggle_if_repeated(_parse_link_fault(verb, subject))
     kind, node, key, *rest = shlex.split(text)
     value = rest.pop(0) if kind == "put" and rest else ""
     if not re.fullmatch(r"n[0-9]{1,2}( (r|w|increments)=[0-9])*", " ".join([node, *rest])):

@@ -10,14 +10,17 @@ from cluster.config import (
 )
 from cluster.inputs import DrainCommand
 from cluster.sim.faults import FaultEpisodeInjector, TimedFault
-from cluster.sim.interactive.commands import ManualFault, RejectionCode
+from cluster.sim.interactive.commands import RejectionCode
 from cluster.sim.simulator import World
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.fault_actions import (
+    FaultRequest,
+    resolve_toggle,
+)
 from cluster.values.faults import (
     BY_ORDER,
     DELAY_MS_MAX,
     LOST_PERCENT_MAX,
-    ONE_WAY,
     FaultCommand,
     LastingFault,
     describe_link,
@@ -58,40 +61,49 @@ class ManualFaults:
         self._undo_stack: list[TimedFault] = []
         """The episodes that undo can end, oldest first."""
 
-    def perform(self, action: ManualFault) -> ActionSummary:
+    def perform(self, action: FaultRequest) -> ActionSummary:
         """Apply a fault command and return a clause in the past tense, such as "killed n3". Raise
         `FaultRefusedError` if the command is invalid.
         """
-        match action.verb:
-            case "add":
+        fault = resolve_toggle(action, self._has_fault)
+        for name in fault.nodes:
+            if name not in self._world.hosts:
+                raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
+        match fault.order, fault.nodes:
+            case "add", _:
                 return self._add_node()
-            case "undo":
+            case "undo", _:
                 return self._undo_last_fault()
-            case "heal" | "reconnect":
+            case "heal" | "reconnect", ():
                 if not self._try_heal_faults(CUTS):
                     raise FaultRefusedError("no link is cut", "nothing-to-undo")
                 return "healed all links"
-            case "lose":
-                return self._set_packet_loss(_parse_number(action.subject))
-            case "slow":
-                name, _, late_ms = action.subject.partition(",")
-                return self._set_node_delay(name, _parse_number(late_ms))
-            case verb:
-                is_split = verb in ("cut", "partition")
-                words = action.subject.split(",") if is_split else [action.subject]
-                names = tuple(word for word in words if word != ONE_WAY) or (action.subject,)
-                for name in names:
-                    if name not in self._world.hosts:
-                        raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
-                if is_split:
-                    return self._cut_links(verb, names, one_way=ONE_WAY in words)
-                return self._apply_node_fault(verb, action.subject)
+            case "lose", _:
+                return self._set_packet_loss(fault.amount)
+            case "slow", (name,):
+                return self._set_node_delay(name, fault.amount)
+            case "cut" | "partition", names:
+                return self._cut_links(fault.order, names, one_way=fault.one_way)
+            case order, (name,):
+                return self._apply_node_fault(order, name)
+            case order, _:
+                raise FaultRefusedError(f"{order} needs exactly one node", "unknown-node")
+
+    def _has_fault(self, kind: LastingFault, name: str) -> bool:
+        return any(e.kind == kind and e.subject == name for e in self._faults.active_episodes())
+
+    def _manual_episodes(self, kind: LastingFault) -> list[TimedFault]:
+        """Return the active faults of one kind that the user injected."""
+        active = self._faults.active_episodes()
+        return [e for e in active if e.kind == kind and e.number > FIRST_NUMBER]
 
     def _set_packet_loss(self, percent: int) -> ActionSummary:
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise FaultRefusedError(
                 f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
             )
+        if any(episode.amount == percent * 10 for episode in self._manual_episodes("loss")):
+            raise FaultRefusedError(f"the packet loss is already {percent} %", "loss-unchanged")
         lossy = self._try_heal_faults({"loss"})
         if not percent:
             if not lossy:
@@ -102,8 +114,6 @@ class ManualFaults:
         return f"set the packet loss to {percent} %"
 
     def _set_node_delay(self, name: str, delay_ms: int) -> ActionSummary:
-        if name not in self._world.hosts:
-            raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
         if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise FaultRefusedError(
                 f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
@@ -124,24 +134,37 @@ class ManualFaults:
                 raise FaultRefusedError(
                     "specify two different nodes to cut the link between them", "invalid-link"
                 )
-            self._inject("cut", *names, amount=int(not one_way))
+            self._inject_cut("cut", names, amount=int(not one_way))
             return f"cut {describe_link(*names, one_way=one_way)}"
-        if len(set(names)) >= len(self._faults.expected):
+        departed = {episode.subject for episode in self._manual_episodes("leave")}
+        if not names or set(self._faults.expected) <= {*names, *departed}:
             raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
-        self._inject("partition", *names)
+        self._inject_cut("partition", names)
         return f"partitioned {' '.join(names)} from the other nodes"
+
+    def _inject_cut(self, kind: LastingFault, names: tuple[str, ...], amount: int = 0) -> None:
+        """Inject a fault of a kind in `CUTS`, unless the user has already injected the same fault."""
+        for episode in self._manual_episodes(kind):
+            listed = (episode.subject, *episode.peers)
+            has_same_nodes = listed == names if kind == "cut" else set(listed) == set(names)
+            if has_same_nodes and episode.amount == amount:
+                raise FaultRefusedError("those links are already cut", "already-cut")
+        self._inject(kind, *names, amount=amount)
 
     def _apply_node_fault(self, command: FaultCommand, name: str) -> ActionSummary:
         host = self._world.host(name)
         if command == "start":
             if host.node is not None:
                 raise FaultRefusedError(f"{name} is already running", "already-running")
+            self._end_pause_of_stopped_node(name)
             self._try_heal_faults(HELD_DOWN, name)
             return f"restarted {name}"
+        if command == "heal":
+            if not self._try_heal_faults({"isolate"}, name):
+                raise FaultRefusedError(f"{name} is not isolated", "nothing-to-undo")
+            return f"healed the links of {name}"
         if command == "isolate":
-            if self._try_heal_faults({"isolate"}, name):
-                return f"healed the links of {name}"
-            self._inject("isolate", name)
+            self._inject_cut("isolate", (name,))
             return f"cut the links of {name}"
         if command == "wipe":
             self._inject("wipe", name)
@@ -150,8 +173,14 @@ class ManualFaults:
             fault = BY_ORDER[command]
             self._inject(cast("LastingFault", fault.kind), name)
             return f'injected the fault "{fault.kind}" into {name}'
+        return self._apply_process_fault(command, name)
+
+    def _apply_process_fault(self, command: FaultCommand, name: str) -> ActionSummary:
+        host = self._world.host(name)
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
+        if host.paused and command in ("drain", "leave"):
+            raise FaultRefusedError(f"{name} cannot {command} while it is paused", "paused")
         if command == "drain":
             # The node reports the progress of the drain in facts, so the response isn't needed.
             self._world.ask(name, DrainCommand(on=True), lambda _response: None)
@@ -159,12 +188,19 @@ class ManualFaults:
         if command == "kill" or command == "leave":
             self._inject(command, name)
             return f"killed {name}" if command == "kill" else f"asked {name} to leave the cluster"
-        if self._try_heal_faults({"pause"}, name):
-            return f"resumed {name}"
         if command == "resume":
-            raise FaultRefusedError(f"{name} is not paused", "not-paused")
+            if not self._try_heal_faults({"pause"}, name):
+                raise FaultRefusedError(f"{name} is not paused", "not-paused")
+            return f"resumed {name}"
+        if host.paused:
+            raise FaultRefusedError(f"{name} is already paused", "already-paused")
         self._inject("pause", name)
         return f"paused {name}"
+
+    def _end_pause_of_stopped_node(self, name: str) -> None:
+        """Prepare a restart. A pause belongs to one process, so the next process must run."""
+        if self._world.host(name).node is None:
+            self._try_heal_faults({"pause"}, name)
 
     def _add_node(self) -> ActionSummary:
         number = len(self._world.hosts) + 1
@@ -187,6 +223,8 @@ class ManualFaults:
             episode = self._undo_stack.pop()
             if episode.kind == "loss" and self._try_heal_faults({"loss"}):
                 return "undid the packet loss"
+            if episode.kind in HELD_DOWN:
+                self._end_pause_of_stopped_node(episode.subject)
             if self._faults.try_heal_fault(episode.number):
                 return f'undid the fault "{episode.kind}" of {episode.subject}'
         raise FaultRefusedError("nothing to undo", "nothing-to-undo")
@@ -206,9 +244,3 @@ class ManualFaults:
         for number in numbers:
             self._faults.try_heal_fault(number)
         return bool(numbers)
-
-
-def _parse_number(text: str) -> int:
-    if not text.isdecimal():
-        raise FaultRefusedError(f"{text!r} is not a whole number", "not-a-number")
-    return int(text)

@@ -48,7 +48,6 @@ from cluster.sim.clients.quiz import QuizClients
 from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
     AdvanceTime,
-    ManualFault,
     RejectionCode,
     Replay,
     Rewind,
@@ -71,6 +70,10 @@ from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.undo import UndoCheckpoints
+from cluster.values.fault_actions import (
+    FaultAction,
+    Toggle,
+)
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.steps import StepCommand
@@ -220,7 +223,7 @@ class InteractiveSim:
                 # A cluster that is still forming would reject every read and write.
                 self.world.run(max(self.world.now, START + WORKLOAD_START_US))
             return self.stepper.perform(action)
-        if isinstance(action, ManualFault):
+        if isinstance(action, FaultAction | Toggle):
             return self.stepper.inject_fault(lambda: self.acts.perform(action))
         return self.stepper.start_request(
             f"{action.label} through {action.node}", lambda: self.requests.send(action)
@@ -424,7 +427,7 @@ class WatchSession:
                     return self._build_response(error_text=STILL_REWINDING, code="rewinding")
                 self._replay_queue.clear()
                 self.simulation.step(command)
-            case ManualFault() | ManualRequest() | StepCommand():
+            case FaultAction() | Toggle() | ManualRequest() | StepCommand():
                 return self._apply_user_action(command)
             case ReplicaQuery():
                 return replace(

@@ -12,12 +12,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.values.faults import (
-    DELAY_MS_MAX,
-    LOST_PERCENT_MAX,
-    NOTHING,
-    parse_delay_ms,
-    parse_loss_percent,
+from cluster.values.fault_actions import (
+    FAULT_VERBS,
+    InvalidFaultError,
 )
 from cluster.values.steps import ANY, CLIENT, STEP_SYNTAX, parse_step
 from talk.deck.grammar.conditions import (
@@ -277,6 +274,8 @@ def _parse_step(context: BlockContext, words: list[DeckToken], text: str, line: 
 
 def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     source, name, args = context.source, words[0], words[1:]
+    if name in FAULT_VERBS:
+        return _parse_fault_action(source, words, line)
     verb = VERBS.get(name) or context.extra_verbs.get(name)
     if verb is None:
         message = f"unknown step {quote_for_error(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
@@ -299,6 +298,23 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
             line, f"{name} takes two different nodes, not {quote_for_error(' '.join(args))}"
         )
     return Act(name, tuple(args), line)
+
+
+def _parse_fault_action(source: DeckSource, words: list[str], line: int) -> Act:
+    action = Act(FAULT_VERBS[words[0]], tuple(words[1:]), line)
+    try:
+        nodes = action.targets
+    except InvalidFaultError as error:
+        raise source.error(line, str(error)) from None
+    for name in nodes:
+        _check_node_name(source, words[0], name, line)
+    return action
+
+
+def _check_node_name(source: DeckSource, verb: str, name: str, line: int) -> None:
+    if name != MASTER and not parse_node_number(name):
+        message = f"{verb} takes a node, as in n4, or `{MASTER}`, not {quote_for_error(name)}"
+        raise source.error(line, message)
 
 
 def _parse_step_mode_action(source: DeckSource, words: list[str], line: int) -> Act:
@@ -327,29 +343,22 @@ def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None
 
 
 def _check_argument(context: BlockContext, verb: str, arg: str, kind: str, line: int) -> None:
-    source, nodes = context.source, arg.split(",")
+    source = context.source
+    if kind == "NODE":
+        _check_node_name(source, verb, arg, line)
     if kind == "COUNT":
         _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{verb}'s count", line)
     if kind == "PAIR" and context.pairs is not None:
         source.parse_keyword(arg, sorted(context.pairs), line, "experiment")
     match kind:
-        case "NODE" if arg != MASTER and not parse_node_number(arg):
-            message = f"{verb} takes a node, as in n4, or `{MASTER}`, not {quote_for_error(arg)}"
-        case "NODE,NODE" if not all(map(parse_node_number, nodes)) or len(set(nodes)) < len(nodes):
-            message = f"invalid node list {quote_for_error(arg)} for `{verb}`; use comma-separated names such as n1,n2"
         case "ROOM" if not parse_room_number(arg):
             message = (
                 f"invalid room name {quote_for_error(arg)} for `{verb}`; use a name such as room-7"
             )
-        case "SHARE" if parse_loss_percent(arg) < 0:
-            message = f"invalid packet loss {quote_for_error(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{verb} {NOTHING}`"
         case "KEEP" if arg not in KEEPS:
             message = (
                 f"{verb}: unknown keep mode {quote_for_error(arg)}; {suggest_keyword(arg, KEEPS)}"
             )
-        case "TIME" if parse_delay_ms(arg) < 0:
-            maximum = f"{DELAY_MS_MAX // 1_000}s"
-            message = f"invalid delay {quote_for_error(arg)} for `{verb}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`"
         case _:
             return
     raise source.error(line, message)

@@ -14,8 +14,10 @@ from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.cluster import is_elixir_installed as is_elixir_installed
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
-from cluster.values.faults import ORDERS
-from cluster.values.members import NodeId
+from cluster.values.fault_actions import (
+    InvalidFaultError,
+    parse_fault,
+)
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 LINE_MAX: Final = 65_536
@@ -98,8 +100,8 @@ class BeamNodes:
                 await asyncio.gather(*map(lab.kill, filter(lab.is_running, lab.nodes.names())))
                 await asyncio.gather(*map(lab.restart, lab.nodes.names()))
             else:
-                await lab.inject(ORDERS[command], *map(NodeId, arguments))
-        except (LabError, OSError) as error:
+                await lab.apply_fault(parse_fault(" ".join((command, *arguments))))
+        except (InvalidFaultError, LabError, OSError) as error:
             self.send_command(["launched", *str(error).split()])
         else:
             self.send_command(["launched", "ok"])

@@ -10,9 +10,13 @@ import pytest
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    FaultAction,
+    toggle_if_repeated,
+)
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 
@@ -39,7 +43,7 @@ def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
         if at >= then:
             verb, name = rng.choice(HURTING + MENDING), f"n{rng.randint(1, 3)}"
             answer = session.handle_command(
-                ManualFault(verb, "" if verb in ("undo", "heal") else name)
+                toggle_if_repeated(FaultAction(verb, () if verb in ("undo", "heal") else (name,)))
             )
             if verb in HURTING and answer.message:
                 hurt.add(NodeId(name))

@@ -8,12 +8,14 @@ from cluster.config import SECOND
 from cluster.facts import Fact
 from cluster.sim.interactive.commands import (
     AdvanceTime,
-    ManualFault,
     Setup,
     SimCommand,
     SimResponse,
 )
 from cluster.sim.interactive.session import WatchSession
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 
 WARM_UP_US = 8 * SECOND
 """Simulated time before the measurement, in which the cluster forms."""
@@ -42,7 +44,7 @@ def simulate(
     while len(after) < facts_min:
         in_round = (now - began - WARM_UP_US) % ROUND_US if now - began > WARM_UP_US else 0
         if failures and down != (2 * SECOND < in_round <= 6 * SECOND):
-            ask(ManualFault("start" if down else "kill", "n4"))
+            ask(FaultAction("start" if down else "kill", ("n4",)))
             down = not down
         now = ask(AdvanceTime(now + SECOND // 10, 10 * SECOND)).now
     return before, after

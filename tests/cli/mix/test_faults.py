@@ -15,7 +15,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import UNKNOWN_ADDRESS, MemberState, NodeId
 from cluster.values.observed import NamedProcess
 from tests.tui.story import START
-from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
+from tui.cli.commands.sim_recording import parse_fault_plan, parse_planned_fault
 from tui.cli.errors import CommandError
 from tui.cli.mix.timeline import Timeline, TimelineEvent
 from tui.engines.erlang.elixir.health.processes import duplicate_name_findings
@@ -242,4 +242,4 @@ def test_node_that_left_is_neither_listed_nor_offered_for_a_start() -> None:
 
 def test_unknown_fault_gets_examples_instead_of_a_shortcut() -> None:
     with pytest.raises(CommandError, match="kill, start"):
-        parse_fault_and_args(parse_fault_plan([["5", "explode", "n1"]], 10**9)[0], ["n1"])
+        parse_planned_fault(parse_fault_plan([["5", "explode", "n1"]], 10**9)[0], ["n1"])

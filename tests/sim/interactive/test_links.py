@@ -12,7 +12,7 @@ from msgspec.structs import fields, replace
 import masterless
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Replay, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Replay, Setup
 from cluster.sim.interactive.links import (
     DEFAULT_SETUP,
     MAY_DIFFER,
@@ -27,6 +27,9 @@ from cluster.sim.interactive.links import (
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
 from tui.cli.commands import sim
@@ -56,8 +59,8 @@ def test_a_link_written_by_hand_is_parsed() -> None:
     )
     assert link.setup == replace(DEFAULT_SETUP, seed=7, architecture="majority")
     assert link.actions == (
-        (START + 8_500_000, ManualFault("cut", "n1,n2")),
-        (START + 9_000_000, ManualFault("heal")),
+        (START + 8_500_000, parse_fault("cut n1,n2")),
+        (START + 9_000_000, parse_fault("heal")),
     )
 
 
@@ -74,7 +77,7 @@ def test_a_shared_run_gives_the_same_facts() -> None:
     first.handle_command(QUIET)
     facts = play(first, 2.000_003)
     facts += first.handle_command(ManualRequest(1, "put", NodeId("n1"), b"a b", b"c")).facts
-    facts += play(first, 2.5) + first.handle_command(ManualFault("kill", "n3")).facts
+    facts += play(first, 2.5) + first.handle_command(parse_fault("kill n3")).facts
     facts += play(first, 4)
     assert play(opened(f"#{format_link(ReplayLink(QUIET, first.timed_actions))}"), 4) == facts
 
@@ -91,11 +94,11 @@ def test_step_choices_apply_in_order_whatever_their_times() -> None:
 
 def test_the_first_action_of_the_user_discards_the_rest_of_the_link() -> None:
     session = opened("#nodes=3&rooms=0&at=1&do=2+kill+n2")
-    assert session.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
+    assert session.handle_command(parse_fault("kill n3")).rejection == "rewinding"
     play(session, 1)
-    session.handle_command(ManualFault("kill", "n3"))
+    session.handle_command(parse_fault("kill n3"))
     play(session, 2.1)
-    assert session.timed_actions == ((START + SECOND, ManualFault("kill", "n3")),)
+    assert session.timed_actions == ((START + SECOND, parse_fault("kill n3")),)
 
 
 def test_an_impossible_action_is_reported_and_skipped() -> None:
@@ -104,16 +107,21 @@ def test_an_impossible_action_is_reported_and_skipped() -> None:
         session.handle_command(AdvanceTime(START + SECOND, 60 * SECOND)).rejection == "unknown-node"
     )
     play(session, 0.3)
-    assert [action for _, action in session.timed_actions] == [ManualFault("kill", "n2")]
+    assert [action for _, action in session.timed_actions] == [parse_fault("kill n2")]
 
 
 @pytest.mark.parametrize("subject", ["", ">", "n1,n2", "n1,>"])
 @pytest.mark.parametrize("verb", ["partition", "wipe", "isolate", "kill"])
 def test_a_malformed_fault_neither_crashes_nor_invents_a_node(verb: str, subject: str) -> None:
-    session = opened(f"#nodes=3&rooms=0&do=0+{verb}+{subject}")
+    link = f"#nodes=3&rooms=0&do=0+{verb}+{subject}"
+    if not subject or ("," in subject and verb != "partition"):
+        with pytest.raises(ReplayLinkError):
+            parse_link(link)
+        return
+    session = opened(link)
     play(session, 0.001)
     assert list(session.simulation.world.hosts) == ["n1", "n2", "n3"]
-    assert bool(session.timed_actions) == (verb == "partition" and "n1" in subject)
+    assert bool(session.timed_actions) == (verb == "partition" and subject == "n1,n2")
 
 
 def test_a_request_can_use_a_node_that_joins_later() -> None:

@@ -9,7 +9,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, OperationFinished
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Rewind, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
 from cluster.sim.interactive.manual_requests import (
     TIMEOUT_US,
     ManualRequest,
@@ -18,6 +18,9 @@ from cluster.sim.interactive.manual_requests import (
 )
 from cluster.sim.interactive.session import WORKLOAD_START_US, WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.members import NodeId
 
 
@@ -88,6 +91,6 @@ def test_put_through_an_unresponsive_node_ends_without_a_write(
     fault: Literal["kill", "pause"],
 ) -> None:
     user = User(3)
-    user.session.handle_command(ManualFault(fault, "n2"))
+    user.session.handle_command(FaultAction(fault, ("n2",)))
     result = user.request("put", "n2", b"meow", TIMEOUT_US + 1 if fault == "pause" else SECOND)
     assert (result.response, result.write_sent) == (None, False)

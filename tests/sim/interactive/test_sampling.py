@@ -10,9 +10,12 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent, WatchSampled
-from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from tests.sim.interactive.test_session import play
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -47,7 +50,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     healthy = view
 
     killed = next(name for name in session.simulation.faults.expected if name not in watched)
-    assert not session.handle_command(ManualFault("kill", killed)).refused
+    assert not session.handle_command(FaultAction("kill", (killed,))).refused
     view = fold(view, play(session, START + 12 * SECOND))
     return healthy, view, killed
 

@@ -23,7 +23,6 @@ from cluster.facts import (
 )
 from cluster.sim.interactive.commands import (
     AdvanceTime,
-    ManualFault,
     Rewind,
     Setup,
     SimResponse,
@@ -31,6 +30,11 @@ from cluster.sim.interactive.commands import (
 )
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    FaultAction,
+    parse_fault,
+    toggle_if_repeated,
+)
 from cluster.values.members import NodeId
 
 LONG_US = 10_000_000
@@ -57,7 +61,7 @@ def digest(watch: WatchSession) -> str:
 
 def do(watch: WatchSession, verb: str, name: str = "") -> SimResponse:
     """Send a command that must be accepted."""
-    answer = watch.handle_command(ManualFault(verb, name))
+    answer = watch.handle_command(toggle_if_repeated(parse_fault(f"{verb} {name}")))
     assert not answer.refused, answer.refused
     return answer
 
@@ -87,7 +91,7 @@ def test_rewind_reproduces_the_same_state(seed: int) -> None:
     watch = WatchSession(Setup(seed, 5, "hell", 30 * SECOND))
     facts = play(watch, START + 6 * SECOND)
     for verb, name in (("kill", "n2"), ("isolate", "n4"), ("add", "")):
-        answer = watch.handle_command(ManualFault(verb, name))
+        answer = watch.handle_command(toggle_if_repeated(parse_fault(f"{verb} {name}")))
         facts += answer.facts
         facts += play(watch, watch.simulation.world.now + rng.randrange(1, 2 * SECOND))
     then, past = watch.simulation.world.now, digest(watch)
@@ -120,7 +124,7 @@ def test_faults_are_rejected_during_a_rewind() -> None:
     do(watch, "kill", "n2")
     play(watch, START + 6 * SECOND)
     watch.handle_command(Rewind(START + 6 * SECOND))
-    assert watch.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
+    assert watch.handle_command(parse_fault("kill n3")).rejection == "rewinding"
 
 
 @pytest.mark.slow
@@ -130,7 +134,7 @@ def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> Non
     watch.handle_command(Rewind(START + 5 * SECOND))
     play(watch, START + 4 * SECOND)
     before = watch.simulation.world.now
-    assert watch.handle_command(ManualFault("add")).rejection == "rewinding"
+    assert watch.handle_command(parse_fault("add")).rejection == "rewinding"
     assert watch.handle_command(StepOnce("event", LONG_US)).rejection == "rewinding"
     assert watch.simulation.world.now == before, "it is on its way, and nobody turns it"
     play(watch, START + 5 * SECOND)
@@ -144,7 +148,7 @@ def test_every_manual_fault_can_be_undone() -> None:
     play(watch, START + 5 * SECOND)
     do(watch, "kill", "n2")
     assert world.host("n2").node is None
-    assert watch.handle_command(ManualFault("kill", "n2")).refused
+    assert watch.handle_command(parse_fault("kill n2")).refused
     do(watch, "start", "n2")
     assert world.host("n2").running
     do(watch, "pause", "n3")
@@ -161,8 +165,8 @@ def test_every_manual_fault_can_be_undone() -> None:
     do(watch, "undo")
     play(watch, world.now + 20 * SECOND)
     assert world.host("n6").node is None
-    assert watch.handle_command(ManualFault("undo")).rejection == "nothing-to-undo"
-    assert watch.handle_command(ManualFault("kill", "n99")).refused
+    assert watch.handle_command(parse_fault("undo")).rejection == "nothing-to-undo"
+    assert watch.handle_command(parse_fault("kill n99")).refused
 
 
 @pytest.mark.slow
@@ -224,19 +228,19 @@ def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
 def test_links_can_be_cut_and_healed_manually() -> None:
     watch = WatchSession(Setup(4, 5))
     play(watch, START + 6 * SECOND)
-    assert watch.handle_command(ManualFault("cut", "n1,n2")).rejection == ""
-    assert watch.handle_command(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
+    assert watch.handle_command(parse_fault("cut n1,n2")).rejection == ""
+    assert watch.handle_command(parse_fault("partition n1,n9")).rejection == "unknown-node"
     assert (
-        watch.handle_command(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
+        watch.handle_command(parse_fault("partition n1,n2,n3,n4,n5")).rejection
         == "one-sided-partition"
     )
-    assert watch.handle_command(ManualFault("partition", "n1,n2")).message
+    assert watch.handle_command(parse_fault("partition n1,n2")).message
     network = watch.simulation.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
-    assert watch.handle_command(ManualFault("heal")).rejection == ""
+    assert watch.handle_command(parse_fault("heal")).rejection == ""
     assert not network.is_cut(NodeId("n1"), NodeId("n2"))
-    assert watch.handle_command(ManualFault("heal")).rejection == "nothing-to-undo"
+    assert watch.handle_command(parse_fault("heal")).rejection == "nothing-to-undo"
 
 
 def test_interactive_simulation_supports_other_architectures() -> None:
@@ -244,7 +248,7 @@ def test_interactive_simulation_supports_other_architectures() -> None:
     facts = play(watch, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
     assert watch.simulation.players.acknowledged > 20
-    assert watch.handle_command(ManualFault("leave", "n3")).rejection == ""
+    assert watch.handle_command(parse_fault("leave n3")).rejection == ""
 
 
 def test_zero_rate_generates_no_load() -> None:
@@ -275,9 +279,8 @@ def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     assert lost("n1", "n2") == pytest.approx(0.5, abs=0.04)
     do(watch, "undo")
     assert lost("n1", "n4") == 0
-    assert watch.handle_command(ManualFault("lose", "0")).rejection == "nothing-to-undo"
-    assert watch.handle_command(ManualFault("lose", "91")).rejection == "out-of-range"
-    assert watch.handle_command(ManualFault("lose", "half")).rejection == "not-a-number"
+    assert watch.handle_command(parse_fault("lose nothing")).rejection == "nothing-to-undo"
+    assert watch.handle_command(FaultAction("lose", amount=91)).rejection == "out-of-range"
 
 
 def test_a_long_run_keeps_no_growing_history(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
+from cluster.sim.interactive.commands import Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
-from cluster.values.faults import ORDERS
+from cluster.values.fault_actions import (
+    FAULT_VERBS,
+    parse_fault,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
 
@@ -19,7 +22,7 @@ def action(simulation: InteractiveSim, line: str) -> UserAction:
         node, key, *value = words
         number = len(simulation.done) + 1
         return ManualRequest(number, verb, NodeId(node), key.encode(), "".join(value).encode())
-    return ManualFault(ORDERS[verb], ",".join(words)) if verb in ORDERS else parse_step(line)
+    return parse_fault(line) if verb in FAULT_VERBS else parse_step(line)
 
 
 def play(simulation: InteractiveSim, script: str) -> StepState:

@@ -170,7 +170,8 @@ def test_every_verb_is_parsed(name: str) -> None:
     text = " ".join((name, *args))
     (cue,) = read(fenced("cue", f"start rooms=12\non key\n{text}")).slides[0].cues
     assert cue.steps == (Act(name, tuple(args), 4),)
-    assert f"`{name}" in mistake(fenced("cue", f"{text} n3 n4 n5")).sentence
+    if verb.synopsis != "NODE,NODE":  # A side of a split can have any number of nodes.
+        assert f"`{name}" in mistake(fenced("cue", f"{text} n3 n4 n5")).sentence
 
 
 @pytest.mark.parametrize("name", sorted(LIVES))

@@ -8,7 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.values.faults import ORDERS
+from cluster.values.fault_actions import (
+    parse_fault,
+    toggle_if_repeated,
+)
 from cluster.values.members import NodeId
 from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import DeckError
@@ -63,7 +66,7 @@ async def play(number: int, attempt: str) -> LessonState:
                 case verb, *_ if verb in STEP_SYNTAX:
                     await user.step_and_describe(parse_step(line))
                 case words:
-                    await user.inject(ORDERS[words[0]], *map(NodeId, words[1:]))
+                    await user.apply_fault(toggle_if_repeated(parse_fault(" ".join(words))))
     finally:
         await session.stop()
     return session.state

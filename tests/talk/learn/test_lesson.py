@@ -6,6 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from talk.deck.model import Act, DeckError
 from talk.learn.controls import matches_fault
 from talk.learn.progress import CompletedLessons
@@ -70,9 +73,9 @@ def test_going_back_neither_repeats_an_action_nor_changes_an_answer() -> None:
 
 def test_split_can_be_entered_from_either_side() -> None:
     split, members = Act("partition", ("n1,n2",)), ("n1", "n2", "n3")
-    assert matches_fault(split, "partition", ("n2", "n1"), members)
-    assert matches_fault(split, "partition", ("n3",), members)
-    assert not matches_fault(split, "partition", ("n1",), members)
+    assert matches_fault(split, parse_fault("split n2 n1"), members)
+    assert matches_fault(split, parse_fault("split n3"), members)
+    assert not matches_fault(split, parse_fault("split n1"), members)
 
 
 def test_completed_lessons_are_remembered(tmp_path: Path) -> None:

@@ -19,7 +19,6 @@ import masterless
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import (
     AdvanceTime,
-    ManualFault,
     Replay,
     SimCommand,
     SimResponse,
@@ -27,6 +26,9 @@ from cluster.sim.interactive.commands import (
 from cluster.sim.interactive.links import MAY_DIFFER, parse_link, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from talk.learn.lesson import BUNDLED, open_lessons
 from talk.site import build
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
@@ -155,7 +157,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     url = await page.evaluate("document.getElementById('link').value")
     link = parse_link(url)
     assert link.fingerprint == simulator_fingerprint()
-    assert link.actions[0][1] == ManualFault("kill", "n3")
+    assert link.actions[0][1] == parse_fault("kill n3")
     assert_clean(page, host)
     await page.close()
 

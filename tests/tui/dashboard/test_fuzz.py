@@ -9,8 +9,11 @@ from random import Random
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import InteractiveSim
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from tests.tui.headless import (
     COLOUR,
     see,
@@ -27,12 +30,12 @@ from tui.sources.simulated import SimSource
 FEW, MANY = 600, 2_500
 SLICE_US = SECOND // 10
 ACTS = {
-    60: ManualFault("kill", "n4"),
-    130: ManualFault("start", "n4"),
-    170: ManualFault("isolate", "n2"),
-    200: ManualFault("isolate", "n2"),
-    230: ManualFault("pause", "n1"),
-    250: ManualFault("pause", "n1"),
+    60: parse_fault("kill n4"),
+    130: parse_fault("start n4"),
+    170: parse_fault("isolate n2"),
+    200: parse_fault("heal"),
+    230: parse_fault("pause n1"),
+    250: parse_fault("resume n1"),
 }
 """The faults to inject, keyed by injection time in tenths of a second."""
 WHOLE = 280

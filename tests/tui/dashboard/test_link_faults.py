@@ -15,6 +15,9 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
+from cluster.values.fault_actions import (
+    FaultAction,
+)
 from cluster.values.faults import ORDERS
 from cluster.values.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
@@ -142,7 +145,7 @@ async def test_process_faults_are_rejected() -> None:
     for order in ORDERS.values():
         if order in ("kill", "start", "pause", "wipe", "drain", "leave"):
             with pytest.raises(LabError, match=re.escape(PROCESS_NOT_CONTROLLED.format(N1))):
-                await hand.inject(order, N1)
+                await hand.apply_fault(FaultAction(order, (N1,)))
 
 
 @pytest.mark.wording

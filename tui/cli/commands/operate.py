@@ -121,15 +121,14 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def partition_command(args: argparse.Namespace) -> ExitStatus:
-    from tui.commands import InjectFault, InvalidCommandError, parse_command
+    from cluster.values.fault_actions import InvalidFaultError, parse_fault, resolve_nodes
 
     def split(faults: LinkFaultInjector, view: ClusterView) -> Awaitable[str]:
         try:
-            parsed = parse_command(f"partition {args.side}", view)  # verbatim
-        except InvalidCommandError as error:
+            fault = resolve_nodes(parse_fault(f"partition {args.side}"), view.nodes)  # verbatim
+        except InvalidFaultError as error:
             raise CommandError(f"{error}.", EXIT_USAGE) from None
-        assert isinstance(parsed, InjectFault)
-        return faults.partition(parsed.nodes)
+        return faults.apply_fault(fault)
 
     return _run_fault_action(args, split)
 

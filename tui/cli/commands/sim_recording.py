@@ -19,8 +19,9 @@ from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup, SimResponse
+    from cluster.sim.interactive.commands import AdvanceTime, Setup, SimResponse
     from cluster.sim.interactive.session import WatchSession
+    from cluster.values.fault_actions import FaultAction, FaultRequest
     from cluster.values.faults import FaultCommand
     from tui.recording.writer import Recorder
 
@@ -80,9 +81,7 @@ def record_simulation(
     from tui.cli.commands.record import file_creation_error, file_write_error, format_progress
     from tui.recording.writer import Recorder as Writing
 
-    faults = [
-        (planned_fault, _to_sim_fault(planned_fault, setup, planned)) for planned_fault in planned
-    ]
+    faults = _parse_sim_faults(planned, setup.nodes)
     if path.exists():
         raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
     session = Session(setup)
@@ -93,7 +92,7 @@ def record_simulation(
     try:
         with recorder:
             simulation = _RecordedSimulation(session, recorder, START, START + duration_us)
-            for planned_fault, fault in faults:
+            for planned_fault, fault in zip(planned, faults, strict=True):
                 simulation.run_until(START + planned_fault.at_us)
                 simulation.inject(planned_fault, fault)
             simulation.run_until(START + duration_us)
@@ -117,45 +116,43 @@ def record_simulation(
     return EXIT_OK
 
 
-def _to_sim_fault(
-    requested: PlannedFault, setup: Setup, all_faults: list[PlannedFault]
-) -> ManualFault:
+def _parse_sim_faults(planned: list[PlannedFault], node_count: int) -> list[FaultRequest]:
     from cluster.sim.faults import node_names
-    from cluster.sim.interactive.commands import ManualFault as Fault
+    from cluster.values.fault_actions import toggle_if_repeated
 
-    added = sum(
-        other.text.strip() == "add" for other in all_faults if other.at_us <= requested.at_us
-    )
-    order, arguments = parse_fault_and_args(requested, node_names(setup.nodes + added))
-    return Fault(order, ",".join(arguments))
+    requests: list[FaultRequest] = []
+    for requested in planned:
+        fault = parse_planned_fault(requested, node_names(node_count))
+        if fault.order == "add":
+            node_count += 1
+        requests.append(toggle_if_repeated(fault))
+    return requests
 
 
 def parse_fault_and_args(
     requested: PlannedFault, known_nodes: Iterable[str]
 ) -> tuple[FaultCommand, list[str]]:
-    """Parse a fault command with the syntax of the dashboard's command line, given the names of the
-    nodes. Return its order and arguments. Raises `CommandError` if the command is not a valid fault.
+    fault = parse_planned_fault(requested, known_nodes)
+    return fault.order, fault.compact_arguments.replace(",", " ").split()
+
+
+def parse_planned_fault(requested: PlannedFault, known_nodes: Iterable[str]) -> FaultAction:
+    """Parse a fault as the dashboard's prompt does, given the names of the nodes. Raises
+    `CommandError` if the command is not a valid fault.
     """
+    from cluster.values.fault_actions import FaultAction
     from cluster.values.faults import ORDERS
     from cluster.values.members import NodeId
-    from tui.commands import (
-        SCRIPTED_FAULTS,
-        InjectFault,
-        InvalidCommandError,
-        PressKey,
-        UnknownCommandError,
-        parse_command,
-    )
+    from tui.commands import InvalidCommandError, PressKey, UnknownCommandError, parse_command
     from tui.view.model import ClusterView, NodeView
 
     view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, known_nodes)})
     try:
-        match parse_command(requested.text, view, SCRIPTED_FAULTS):
-            case InjectFault(order, nodes, amount):
-                amounts = [str(amount)] if order in ("lose", "slow") else []
-                return order, [*nodes, *amounts]
+        match parse_command(requested.text, view):
+            case FaultAction() as fault:
+                return fault
             case PressKey(action) if action in ORDERS:
-                return ORDERS[action], []
+                return FaultAction(ORDERS[action])
             case _:
                 reason = "this command does not inject a fault"
     except UnknownCommandError:
@@ -191,14 +188,14 @@ class _RecordedSimulation:
         finally:
             self._bar.clear()
 
-    def inject(self, planned: PlannedFault, fault: ManualFault) -> None:
+    def inject(self, planned: PlannedFault, fault: FaultRequest) -> None:
         response = self._run_and_record(fault)
         if response.refused:
             warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
         else:
             say(f"{planned.at_us / 1e6:g} s  {response.message}")
 
-    def _run_and_record(self, command: AdvanceTime | ManualFault) -> SimResponse:
+    def _run_and_record(self, command: AdvanceTime | FaultRequest) -> SimResponse:
         response = self._session.handle_command(command)
         self.now = response.now
         self._recorder.record_facts(response.facts, response.now)

@@ -12,8 +12,11 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.messages import PutRequest
 from cluster.sim.faults import TimedFault
-from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.sim.interactive.commands import Setup
 from cluster.store.ring import partition_of
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tui.draw.cluster_drawing import KEY_MARK
@@ -85,5 +88,5 @@ def test_one_way_cut_is_drawn_with_its_direction() -> None:
     lines = paint_screen("home", scene, 120, 36).lines()
     assert "n2 cannot send to n1" in lines[1]
     assert any("✕" in line[:58] for line in lines[3:28])
-    run.simulation.apply_action(ManualFault("cut", "n1,n2"))
+    run.simulation.apply_action(parse_fault("cut n1,n2"))
     assert not links_cut_one_way(next(scenes).view)

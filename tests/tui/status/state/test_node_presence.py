@@ -9,8 +9,11 @@ from functools import cache
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import START, WatchSession
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from tests.tui.status.diagnoses import shown
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -40,7 +43,7 @@ def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterVie
     """Yield the view of a five-node cluster at each step, from the fault until it has recovered."""
     session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=10.0))
     view = ClusterView()
-    orders = {CUT: ManualFault(verb, subject), HEALED: ManualFault(back, subject)}
+    orders = {CUT: parse_fault(f"{verb} {subject}"), HEALED: parse_fault(f"{back} {subject}")}
     for at in range(CUT, HEALED + 3 * SECOND, STEP):
         behind = True
         while behind:

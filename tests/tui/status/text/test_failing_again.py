@@ -10,9 +10,12 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures, shown
 from tests.tui.story import DEAD_STATE, KILLED, N4, STARTED, SUSPECT, Teller, fall, mourn, opening
@@ -154,7 +157,7 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
             subject = f"n{rng.randint(1, nodes)}"
             verb = rng.choice(("partition", "heal", "heal", "kill", "start", "isolate", "pause"))
             # The simulator rejects some of these random faults.
-            view = fold(view, theatre.handle_command(ManualFault(verb, subject)).facts)
+            view = fold(view, theatre.handle_command(parse_fault(f"{verb} {subject}")).facts)
             then = at + rng.randint(1, 12) * 500 * MS
         _check(view, view.at)
 

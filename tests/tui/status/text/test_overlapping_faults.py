@@ -10,9 +10,12 @@ import pytest
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
 from cluster.facts import Fact, HintsDelivered
-from cluster.sim.interactive.commands import AdvanceTime, ManualFault, Setup
+from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import (
+    parse_fault,
+)
 from tests.tui.status.diagnoses import diagnosis, figures
 from tui.fold.fold import fold
 from tui.status.health.verdict import verdict
@@ -45,14 +48,16 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
                 {f"n{i}" for i in range(1, 6 + seed % 3)} - active_faults.keys() - _recovering(view)
             )
             name, kind = rng.choice(well), rng.choice(("kill", "pause", "isolate"))
-            answer = session.handle_command(ManualFault(kind, name))
+            answer = session.handle_command(parse_fault(f"{kind} {name}"))
             view, then = fold(view, answer.facts), at + rng.randint(4, 30) * 250 * MS
             active_faults[name] = kind, at
         elif at >= then:
             for name, (kind, _) in active_faults.items():
                 ends = {"kill": "start", "pause": "resume", "isolate": "heal"}
                 subject = "" if kind == "isolate" else name
-                view = fold(view, session.handle_command(ManualFault(ends[kind], subject)).facts)
+                view = fold(
+                    view, session.handle_command(parse_fault(f"{ends[kind]} {subject}")).facts
+                )
             active_faults, then = {}, at + 12 * SECOND
         checked += _check_ages(verdict(view, at), active_faults, at)
         for incident in (i for i in view.incidents if i.fault):
