@@ -68,11 +68,17 @@ from cluster.facts import (
     SnapshotTaken,
     SuspicionConfirmed,
     SuspicionRaised,
+    WritesDiscarded,
 )
 from cluster.values.members import SUSPECT, MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
-LOGGED_KINDS: Final = OBSERVED_KINDS | {SiblingsKept, NameWon, *get_args(ElectionPayload)}
+LOGGED_KINDS: Final = OBSERVED_KINDS | {
+    SiblingsKept,
+    NameWon,
+    WritesDiscarded,
+    *get_args(ElectionPayload),
+}
 """The payload types that can change the log."""
 INJECTED: Final = ("kill", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
@@ -132,6 +138,8 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     payload = fact.payload
     if isinstance(payload, SiblingsKept | NameWon):
         return replace(log, incidents=tuple(with_merge_conflict(i, payload) for i in log.incidents))
+    if isinstance(payload, WritesDiscarded):
+        return replace(log, incidents=_with_discarded_writes(log.incidents, payload.count))
     if type(payload) in OBSERVED_KINDS:
         cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
     elif isinstance(payload, ElectionPayload) and log.lives.node(fact.node).elected is not None:
@@ -196,6 +204,16 @@ _OPENING: Final = frozenset((
     SuspicionRaised,
 ))  # fmt: skip
 """Payload types that can open or reopen an incident."""
+
+
+def _with_discarded_writes(incidents: tuple[Incident, ...], count: int) -> tuple[Incident, ...]:
+    """Add discarded writes to the latest open incident whose nodes have come back."""
+    for index in reversed(range(len(incidents))):
+        incident = incidents[index]
+        if not incident.ended and incident.stage("back").began:
+            incident = replace(incident, discarded=incident.discarded + count)
+            return (*incidents[:index], incident, *incidents[index + 1 :])
+    return incidents
 
 
 def _node_state_changed(before: ObservedNode, after: ObservedNode) -> bool:
@@ -653,6 +671,7 @@ def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:
         and old.ring == new.ring
         and old.trees == new.trees
         and old.lost_partitions == new.lost_partitions
+        and old.copies_master == new.copies_master
         and not old.has_unreported_transfer
     )
 

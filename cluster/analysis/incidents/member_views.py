@@ -160,6 +160,8 @@ class ObservedNode(Struct, frozen=True):
     """The partitions that lack their earlier data, or None if the node doesn't report them."""
     filled_at: int = 0
     """Time at which the node last finished receiving a partition."""
+    copies_master: bool = False
+    """Whether the node requested pages of a full copy of the data in its last reporting interval."""
 
     @property
     def has_unreported_transfer(self) -> bool:
@@ -167,12 +169,15 @@ class ObservedNode(Struct, frozen=True):
         return self.lost_partitions is not None and self.reported_at < self.filled_at
 
     @property
-    def is_merging_lost_data(self) -> bool:
+    def is_merging(self) -> bool:
+        """Whether data is being copied from a new master, or from a replica that has returned."""
+        if self.copies_master:
+            return True
         return any(lost.state == "returning" for lost in self.lost_partitions or ())
 
     @property
     def is_receiving(self) -> bool:
-        """Whether this is a masterless node that is still receiving partitions."""
+        """Whether the node is still receiving partitions. False for an external system."""
         return not self.external and self.pending_partitions > 0
 
     def suspects(self, name: NodeId) -> bool:
@@ -469,6 +474,7 @@ def _apply_node_fact(
                 ring=payload.ring,
                 reported_at=fact.at,
                 trees=payload.trees,
+                copies_master=node.architecture == "failover" and "survey" in payload.sent,
                 lost_partitions=payload.lost_partitions,
             )
         case SnapshotTaken():

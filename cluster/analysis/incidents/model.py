@@ -184,6 +184,8 @@ class Incident(Struct, frozen=True):
     """The rooms that ran on several sides, and whose instances were merged."""
     stranded: tuple[int, ...] = ()
     """The subject's partitions that got new owners while all their replicas were down."""
+    discarded: int = 0
+    """Number of acknowledged writes that former masters discarded during the recovery."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

@@ -527,8 +527,9 @@ def _end_convergence_or_wait(update: IncidentUpdate, since: TimeUs, *, rejoined:
         update.set_wait_reason("one view", waiting, code="transfers")
     elif receiving := [name for name in live if cluster.node(name).is_receiving]:
         update.mark_awaiting_transfers("one view", receiving)
-    elif any(cluster.node(name).is_merging_lost_data for name in live):
-        update.set_wait_reason("one view", "the returned data to be merged", code="transfers")
+    elif merging := [name for name in live if cluster.node(name).is_merging]:
+        waiting = f"{format_names(merging)} to copy data"
+        update.set_wait_reason("one view", waiting, code="transfers", nodes=merging)
     elif not _agree_on_master(cluster):
         update.set_wait_reason("one view", "all nodes to follow one master", code="election")
     elif stale:

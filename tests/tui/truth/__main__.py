@@ -1,17 +1,36 @@
 """Check the screens against the simulator for many seeds: `python -m tests.tui.truth FIRST LAST`."""
 
 import sys
+from argparse import ArgumentParser
 
 from tests.tui.truth.checks import false_statements
+from tests.tui.truth.data_checks import false_statements_in
 from tests.tui.truth.run import Run, setup_of
+from tests.tui.truth.scenarios import draw_scenario
 
-first, last = map(int, sys.argv[1:3])
+parser = ArgumentParser(description=__doc__)
+parser.add_argument("first", type=int, help="First seed")
+parser.add_argument("last", type=int, help="Last seed")
+parser.add_argument(
+    "--schedules",
+    action="store_true",
+    help="Use the simulator's fault schedules, and press the footer's keys",
+)
+options = parser.parse_args()
+seeds = range(options.first, options.last + 1)
 failed = 0
-for seed in range(first, last + 1):
-    setup = setup_of(seed)
-    found = false_statements(Run(setup))
+for seed in seeds:
+    if options.schedules:
+        setup = setup_of(seed)
+        title = f"{setup.nodes} nodes, {setup.architecture}, {setup.faults}"
+        found = false_statements(Run(setup))
+    else:
+        scenario = draw_scenario(seed)
+        title = scenario.title
+        found = false_statements_in(scenario)
     failed += bool(found)
-    title = f"seed {seed}, {setup.nodes} nodes, {setup.architecture}, {setup.faults}:"
-    print(title, *(found or ["true"]), sep="\n    " if found else " ", flush=True)
-print(f"{failed} of {last + 1 - first} seeds failed")
+    print(
+        f"seed {seed}, {title}:", *(found or ["true"]), sep="\n    " if found else " ", flush=True
+    )
+print(f"{failed} of {len(seeds)} seeds failed")
 sys.exit(bool(failed))

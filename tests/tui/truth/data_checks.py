@@ -62,6 +62,15 @@ def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
             yield f"{stage.name!r} is ticked, but no running node has {sorted(missing)}"
 
 
+def false_losses(run: ScenarioRun, seen: Observation) -> Faults:
+    """Check that data isn't called missing while all of it has been on running nodes."""
+    if any(each.missing for each in run.observations):
+        return
+    for incident in seen.scene.view.incidents:
+        if incident.ended and incident.missing_partitions:
+            yield f"no data was ever missing, but the incident of {incident.subject} says so"
+
+
 def unreadable_writes(_run: ScenarioRun, seen: Observation) -> Faults:
     claims = check_guarantees(seen.scene)
     if any(claim.text == NO_WRITE_LOST and claim.mark == "no" for claim in claims):
@@ -123,6 +132,8 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
         if requests is None:
             yield f"the side {side.nodes} doesn't exist"
             continue
+        if any(run.world.network.is_cut(a, b) for a in side.nodes for b in side.nodes):
+            continue  # The result depends on the node that a client uses.
         for verb, shown, real in (
             ("read", side.readable, requests.read),
             ("write", side.writable, requests.written),
@@ -154,6 +165,7 @@ FRAME_CHECKS: Final = (
     missing_data,
     ticked_stages,
     unreadable_writes,
+    false_losses,
     finished_incidents,
     explanations,
     one_value_per_quantity,

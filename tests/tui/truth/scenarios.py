@@ -8,23 +8,15 @@ from typing import Final, NamedTuple, get_args
 from cluster.config import ArchitectureName
 
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
-_KINDS: Final = (
-    "kill",
-    "kill",
-    "kill",
-    "partition",
-    "partition",
-    "isolate",
-    "pause",
-    "wipe",
-    "add",
-)
+_COMMON_KINDS: Final = ("kill", "kill", "kill", "partition", "partition")
+_KINDS: Final = (*_COMMON_KINDS, "isolate", "pause", "wipe", "add", "cut")
 _GAPS_S: Final = (0, 0, 1, 4, 4, 10)
 """Seconds between two faults. After 10 seconds, a dead node has left the ring."""
 _REPAIRS: Final = {
     "kill": "start {}",
     "wipe": "start {}",
     "pause": "resume {}",
+    "cut": "reconnect",
     "isolate": "reconnect",
     "partition": "reconnect",
 }
@@ -41,6 +33,11 @@ class Scenario(NamedTuple):
     seed: int = 1
     partitions: int = 64
     operations_per_s: float = 4
+
+    @property
+    def title(self) -> str:
+        steps = "; ".join(f"wait {s}" if isinstance(s, int) else s for s in self.steps if s)
+        return f"{self.nodes} nodes, {self.replicas} replicas, {self.architecture}, {steps}"
 
 
 def draw_scenario(seed: int) -> Scenario:
@@ -61,8 +58,12 @@ def draw_scenario(seed: int) -> Scenario:
         if kind == "add":
             steps.append(kind)
             continue
-        side = rng.sample(names, rng.randint(1, nodes // 2)) if kind == "partition" else [subject]
-        steps.append(f"{kind} {','.join(side)}")
+        targets = [subject]
+        if kind == "partition":
+            targets = rng.sample(names, rng.randint(1, nodes // 2))
+        elif kind == "cut":
+            targets = rng.sample(names, 2)
+        steps.append(f"{kind} {','.join(targets)}")
         if rng.random() < 0.6:
             repairs.append(_REPAIRS[kind].format(subject))
     steps.append(rng.choice((5, 12)))

@@ -23,6 +23,8 @@ ENTRIES: Final = (
       screens=_PICTURE),
     E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",
       screens=_TAB),
+    E(("need a fallback", "per side"), "No side has a quorum of these partitions' replicas. Fallback nodes complete the quorum, so reads can be stale.",
+      screens=_PICTURE),
     E(("divided", "on one side"), "A partition is divided if several sides store it, each by its own ring. Its replicas can then diverge.",
       screens=_PICTURE),
     E(("SPLIT", "cut off from", "one side:"), "The nodes on one side of the wall cannot reach the nodes on the other side.", screens=_PICTURE),

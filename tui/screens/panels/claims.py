@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.config import SECOND
+from cluster.values.faults import FAULTS
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
@@ -228,7 +229,8 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
 def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
-        return "no", f"{len(assessment.unreachable)} of {total} partitions missing"
+        word = "missing" if assessment.started_empty else "unreachable"
+        return "no", f"{len(assessment.unreachable)} of {total} partitions {word}"
     if assessment.unreadable:
         return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"
     if assessment.wiped:
@@ -238,6 +240,8 @@ def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     # Only the nodes that are out of reach might have the latest writes.
     if assessment.is_split or assessment.below_quorum or not assessment.is_all_data_reachable:
         return "open", "reads can miss recent writes"
+    if any(FAULTS[fault.kind].affects_network for fault in assessment.view.casebook.lives.faults):
+        return "open", "some links are faulty"
     return "yes", f"{total} of {total} partitions readable"
 
 

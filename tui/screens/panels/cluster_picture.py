@@ -433,7 +433,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
     if _is_only_divided(health):
         count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
     elif assessment.unreachable and not assessment.is_external:
-        count, symbol, word, role = len(assessment.unreachable), glyphs.dead, "missing", "bad"
+        count, symbol, role = len(assessment.unreachable), glyphs.dead, "bad"
+        word = "missing" if assessment.started_empty else "unreachable"
     elif critical and health.divided and not assessment.unreadable and not assessment.is_external:
         count, symbol, word, role = critical, glyphs.dead, "need a fallback", "bad"
     elif critical:

@@ -524,7 +524,9 @@ def impact_metrics(
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
     if not samples:
         return []
-    replicas, ring = len(samples[-1].served) - 1, most_common_ring(scene.view.nodes, scene.now)
+    # The ring can shrink during the incident, and with it the number of replicas.
+    replicas = max(len(sample.served) for sample in samples) - 1
+    ring = most_common_ring(scene.view.nodes, scene.now)
     rows: list[ImpactMetric] = []
     split = _netsplit_metrics(scene, axis, samples, incident) if incident is not None else []
     architecture = architecture_of(scene.view)
@@ -578,7 +580,7 @@ def _netsplit_metrics(
     if not incident.sides or not elects:
         return []
     rows: list[ImpactMetric] = []
-    cut_off, replicas = len(incident.subjects), len(samples[-1].served) - 1
+    cut_off, replicas = len(incident.subjects), len(samples[0].served) - 1
     healed = incident.stage("back").began or incident.ended
 
     def split_indicator(sample: ClusterSample) -> float:

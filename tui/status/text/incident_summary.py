@@ -92,7 +92,9 @@ def format_stage_item_count(stage: IncidentStage) -> str:
 
 
 def missing_data_text(incident: Incident) -> str:
-    """Describe the partitions that a recovery didn't restore, or return an empty string."""
+    """Describe the data that a recovery didn't restore, or return an empty string."""
+    if incident.discarded:
+        return f"{counted(incident.discarded, 'write')} discarded"
     if not incident.missing_partitions:
         return ""
     return f"{counted(incident.missing_partitions, 'partition')} missing"
