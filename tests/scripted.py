@@ -6,7 +6,7 @@ partition, so all keys have the same replicas.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator
 from contextlib import contextmanager
 from random import Random
 from typing import Any, Final, TypeVar
@@ -88,7 +88,8 @@ class ScriptedNode:
         for effect in self.core.handle(event, self.now):
             self._perform(effect)
         while self.disk.found:
-            self.handle(inputs.CorruptionFound("record", self.disk.found.pop(), 1))
+            partition, position = self.disk.found.pop(), self.disk.found_positions.pop()
+            self.handle(inputs.CorruptionFound("record", partition, 1, (position,)))
         if not self._disk_is_slow:
             self.commit()
 
@@ -108,6 +109,8 @@ class ScriptedNode:
                 self._facts.append(fact.payload)
             case effects.Halt():
                 self.halts.append(effect.kind)
+            case effects.DeliverToListeners():
+                pass
 
     def receive(self, sender: NodeId, body: Message, **envelope: Any) -> None:
         """Deliver a message. `envelope` has fields of `Packet`."""
@@ -161,7 +164,7 @@ class ScriptedNode:
                 self.handle(inputs.Persisted(durable))
 
     @contextmanager
-    def slow_disk(self) -> Iterator[None]:
+    def slow_disk(self) -> Generator[None]:
         """Keep all disk writes pending until the block ends."""
         self._disk_is_slow = True
         yield

@@ -65,6 +65,8 @@ def _boolean_expressions(function: ast.FunctionDef | ast.AsyncFunctionDef) -> It
                     yield node
             case ast.Return(value=ast.expr() as value) if returns_bool:
                 yield value
+            case _:
+                pass
 
 
 def _operands(expression: ast.expr) -> Iterator[ast.expr]:
@@ -82,6 +84,8 @@ def _kinds(condition: ast.expr) -> Iterator[Kind]:
     match condition:
         case ast.Compare(ops=[comparison]) if type(comparison).__name__ in BOUNDARIES:
             yield "boundary"
+        case _:
+            pass
 
 
 def _span(node: ast.expr) -> Span:

@@ -126,7 +126,7 @@ class Runner:
         """Omit the traceback of a failure, which takes longer to format than most tests run."""
         if call.excinfo is None or call.excinfo.errisinstance(pytest.skip.Exception):
             return None
-        return pytest.TestReport(item.nodeid, item.location, {}, "failed", "failed", call.when)
+        return pytest.TestReport(item.nodeid, item.location, {}, "failed", "failed", "call")
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_report_teststatus(self) -> tuple[str, str, str]:
