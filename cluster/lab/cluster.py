@@ -69,6 +69,7 @@ from cluster.lab.readiness import (
     is_serving,
     wait_until_checks_pass,
 )
+from cluster.lab.shortages import explain_shortages, require_open_files
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -191,6 +192,11 @@ class Lab:
         If any node fails to start, stop all of them and raise `LabError`.
         """
         self._check_not_stopped()
+        require_open_files(self.options.nodes)
+        with explain_shortages(self.root, is_temporary=not self.options.data):
+            return await self._start_and_join_nodes()
+
+    async def _start_and_join_nodes(self) -> tuple[StartedNode, ...]:
         self._cleanup = CleanupProcess()
         self._fork_server = self._fork_server or new_fork_server()
         if self._fork_server is not None:
@@ -593,7 +599,8 @@ class Lab:
         self._check_not_stopped()
         for result in results:
             if isinstance(result, BaseException):
-                raise result
+                with explain_shortages(self.root, is_temporary=not self.options.data):
+                    raise result
 
 
 async def _wait_for_unlocked_directories(nodes: Iterable[LabNode]) -> None:

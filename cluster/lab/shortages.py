@@ -21,8 +21,8 @@ from cluster.runtime.exhaustion import (
 )
 from cluster.runtime.system import open_file_limit, raise_open_file_limit
 
-BASE_FILES: Final = 20
-FILES_PER_NODE: Final = 8
+BASE_FILES: Final = 16
+FILES_PER_NODE: Final = 7
 """Open files for a node's pipes and for the connections of the dashboard and the workload."""
 FILES_PER_RELAY: Final = 4
 """Open files for a relayed link: a listening socket and a connection for each of its two nodes."""
