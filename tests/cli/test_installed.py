@@ -341,3 +341,19 @@ def test_compiled_core_behaves_like_the_pure_python_core(tmp_path: Path) -> None
     digests = [json.loads(each.stdout)["digest"] for each in (there, here)]
     assert digests[0] == digests[1]
     does_what_the_readme_says(bin_, tmp_path / "empty")
+
+
+@pytest.mark.parametrize("own_file", ["cluster.py", "tui.py", "cluster/mine.py", "talk/mine.py"])
+@pytest.mark.parametrize("own_first", [True, False])
+def test_installed_package_does_not_silently_hide_a_programs_module(
+    own_file: str, own_first: bool, installed: Path, tmp_path: Path
+) -> None:
+    name = Path(own_file).parts[0]
+    (tmp_path / own_file).parent.mkdir(exist_ok=True)
+    (tmp_path / own_file).touch()
+    lines = ["from masterless import ClusterView", f"import {name.removesuffix('.py')}"]
+    command = [installed / "python", "-c", "\n".join(reversed(lines) if own_first else lines)]
+    ran = subprocess.run(
+        command, cwd=tmp_path, env=users_environment(), capture_output=True, text=True, check=False
+    )
+    assert str(tmp_path / name) in ran.stderr

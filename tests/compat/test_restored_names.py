@@ -327,4 +327,9 @@ def test_current_code_does_not_load_the_restored_names() -> None:
     code = f"{SERVE}; import sys, cluster.__main__, tui.app, talk.stage.app; print(*sys.modules)"
     loaded = {name for name in run_python("-c", code).split() if ".compat." in name}
     own = {name for name in loaded if name.startswith(("cluster.", "tui.", "talk."))}
-    assert own == {"cluster.compat.shim", "cluster.compat.tables", "cluster.compat.aliases"}
+    assert own == {
+        "cluster.compat.shim",
+        "cluster.compat.tables",
+        "cluster.compat.aliases",
+        "cluster.compat.name_clash",
+    }
