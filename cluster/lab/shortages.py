@@ -6,6 +6,8 @@ user, so it replaces that advice.
 
 from __future__ import annotations
 
+import re
+import shutil
 from collections.abc import Generator
 from contextlib import contextmanager
 from math import comb
@@ -26,6 +28,12 @@ FILES_PER_NODE: Final = 7
 """Open files for a node's pipes and for the connections of the dashboard and the workload."""
 FILES_PER_RELAY: Final = 4
 """Open files for a relayed link: a listening socket and a connection for each of its two nodes."""
+_KIND_OF_ERLANG_OUTPUT: Final = {
+    r"Failed to create .*thread|Cannot fork": "too-many-processes",  # verbatim
+    r"Failed to create super carrier|Cannot (re)?allocate": "out-of-memory",  # verbatim
+    r"\bemfile\b|too many open files": "too-many-files",  # verbatim
+    r"\benospc\b|no space left on device": "disk-full",  # verbatim
+}
 
 
 def require_open_files(node_count: int, *, relays_links: bool = False) -> None:
@@ -43,6 +51,20 @@ def require_open_files(node_count: int, *, relays_links: bool = False) -> None:
         raise LabError(f"{reason} {ADVICE['too-many-files']}", kind="too-many-files")
 
 
+def erlang_shortage_advice(output: str, root: Path) -> str | None:
+    """Return advice if an Erlang VM failed for lack of a resource. `root` contains its log."""
+    if root.exists() and not shutil.disk_usage(root).free:  # The VM couldn't even log the reason.
+        return _full_temporary_directory_message(root)
+    for pattern, kind in _KIND_OF_ERLANG_OUTPUT.items():
+        if re.search(pattern, output, re.IGNORECASE):
+            return ADVICE[kind]
+    return None
+
+
+def _full_temporary_directory_message(root: Path) -> str:
+    return f"The temporary directory {root.parent} is full. {TEMPORARY_SPACE_ADVICE}"
+
+
 @contextmanager
 def explain_shortages(root: Path, *, is_temporary: bool) -> Generator[None]:
     """Convert a shortage into a `LabError` with advice. `root` is the lab's directory."""
@@ -53,7 +75,7 @@ def explain_shortages(root: Path, *, is_temporary: bool) -> Generator[None]:
         if not isinstance(cause, LabError | ExhaustedError):
             raise
         if cause.kind == "disk-full" and is_temporary:
-            message = f"The temporary directory {root.parent} is full. {TEMPORARY_SPACE_ADVICE}"
+            message = _full_temporary_directory_message(root)
         elif cause.kind == "disk-full":
             message = f"The disk that contains {root} is full. {ADVICE['disk-full']}"
         elif isinstance(cause, ExhaustedError):

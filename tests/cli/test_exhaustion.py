@@ -15,6 +15,7 @@ import pytest
 import masterless
 from cluster.lab import cluster as lab
 from cluster.lab.lab_facts import LabError
+from cluster.lab.shortages import erlang_shortage_advice
 from cluster.runtime.exhaustion import ADVICE, find_exhaustion
 from cluster.runtime.storage.datadir import classify_os_error
 from tui.cli.errors import CommandError
@@ -49,6 +50,18 @@ def test_shortage_gets_its_advice_even_behind_another_error(
     for reported, status in ((error, 1), (wrapper, 3)):
         assert report_failure(reported, "masterless") == status
         assert capsys.readouterr().err.count(ADVICE[kind]) == 1
+
+
+@pytest.mark.parametrize(
+    ("output", "advice"),
+    [
+        ("Failed to create scheduler thread 0, error = 11", ADVICE["too-many-processes"]),
+        ("erts_mmap: Failed to create super carrier of size 1024 MB", ADVICE["out-of-memory"]),
+        ("** (CompileError) lib/a.ex:1: undefined function fork/0", None),
+    ],
+)
+def test_erlang_output_is_classified(output: str, advice: str | None, tmp_path: Path) -> None:
+    assert erlang_shortage_advice(output, tmp_path) == advice
 
 
 def test_call_that_would_block_is_no_shortage() -> None:
@@ -100,6 +113,7 @@ def test_hard_limit_gets_its_advice(limit: str, kind: str) -> None:
 
 FORK_WITHOUT_PROCESSES = """
 import os, resource, subprocess, threading
+from cluster.lab.shortages import erlang_shortage_advice
 from cluster.runtime.exhaustion import find_exhaustion
 
 if os.getuid() == 0:

@@ -29,7 +29,7 @@ from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
-from cluster.lab.shortages import explain_shortages, require_open_files
+from cluster.lab.shortages import erlang_shortage_advice, explain_shortages, require_open_files
 from cluster.runtime.process import StartedNode, kill_child
 from cluster.values.fault_actions import (
     FaultRequest,
@@ -144,7 +144,10 @@ class BeamLab(Lab):
             on_output(printed.read())
         self._cleanup.unregister(process.pid)
         if process.returncode:
-            raise StartError("The project did not compile.", kind="not-compiled")
+            message = "The project did not compile."
+            if advice := erlang_shortage_advice("\n".join(read_tail(log)), self.root):
+                message = f"{message} {advice}"
+            raise StartError(message, kind="not-compiled")
 
     async def start(self) -> tuple[StartedNode, ...]:
         """Start all nodes, after compiling the project if necessary, and wait for its applications.
@@ -274,6 +277,7 @@ class BeamLab(Lab):
                     advice = "See its output for the reason."
                     if "eaddrinuse" in printed or "already in use" in printed:
                         advice = _PORT_ADVICE
+                    advice = erlang_shortage_advice(printed, self.root) or advice
                     raise StartError(f"{message}. {advice}", printed, kind="not-started")
                 await asyncio.sleep(0.05)
         except BaseException:

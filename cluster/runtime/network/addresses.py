@@ -142,7 +142,7 @@ def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
             if requested_port:
                 raise
     raise BindError(
-        f"Cannot find a port on {host} that is free for both UDP and TCP. Try again.",
+        f"Cannot find a port on {host} that is free for both UDP and TCP. {ADVICE['no-free-port']}",
         kind="no-free-port",
     )
 
