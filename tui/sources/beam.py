@@ -3,8 +3,21 @@
 from __future__ import annotations
 
 from cluster.lab.beam.cluster import BeamLab
+from tui.engines.erlang.dist.terms import decode_term
+from tui.engines.erlang.elixir.names import GLOBAL
+from tui.engines.erlang.elixir.syntax import format_name
 from tui.engines.erlang.launched import LocalClusterAdapter
 from tui.sources.polled import ExternalClusterSource
+
+
+def is_global_registry(registry: str) -> bool:
+    return registry == GLOBAL
+
+
+def decode_process_name(external_term: bytes) -> str:
+    """Return a registered name as polls spell it."""
+    term, _ = decode_term(external_term)
+    return format_name(term)
 
 
 class BeamSource(ExternalClusterSource):

@@ -44,12 +44,12 @@ defmodule Masterless.Calls do
 
   def peers, do: {:ok, Enum.join(Node.list(), " ")}
 
-  # Compiles the file `copy` under the name `file`, and lists the functions of `Workload`.
-  def load(copy, file) do
+  # Compiles the source of a file, and lists the functions of `Workload`.
+  def load(source, file) do
     if match?([_ | _], :code.which(Workload)) do
       {:error, "#{file}: the project has its own module Workload, which this file would replace"}
     else
-      with :ok <- compile(File.read!(copy), file), do: list_functions(file)
+      with :ok <- compile(source, file), do: list_functions(file)
     end
   end
 

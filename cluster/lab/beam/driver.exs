@@ -8,7 +8,10 @@ defmodule Masterless.Driver do
   alias Masterless.{Calls, Watcher}
 
   def run(modules) do
-    Enum.each(IO.stream(), fn line -> spawn(fn -> reply(String.split(line), modules) end) end)
+    Enum.each(IO.stream(), fn line ->
+      words = line |> String.trim_trailing("\n") |> String.split(" ")
+      spawn(fn -> reply(words, modules) end)
+    end)
   end
 
   defp reply([tag, timeout_ms, node, command | encoded], modules) do

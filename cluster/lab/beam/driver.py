@@ -42,8 +42,8 @@ class Driver:
         self._reading: asyncio.Task[None] | None = None
         self._tags = count()
         self._pending: dict[int, asyncio.Future[Reply]] = {}
-        self._setup: list[tuple[Command, tuple[str, ...]]] = [("install", ())]
-        self._setup_replies: dict[NodeId, tuple[NodeProcess | None, list[Reply]]] = {}
+        self._setup: dict[Command, tuple[str, ...]] = {"install": ()}
+        self._setup_replies: dict[NodeId, tuple[NodeProcess | None, dict[Command, Reply]]] = {}
         """Each node's latest process, with its replies to the setup steps that succeeded."""
         self._setup_locks: dict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
 
@@ -65,23 +65,28 @@ class Driver:
         return [node.name for node in self.lab.nodes.running()]
 
     def add_setup_step(self, command: Command, *arguments: str) -> None:
-        """Run a command on every node before its next call, and again after each restart."""
-        self._setup.append((command, arguments))
+        """Run a command in each node's next `set_up`, and again after each restart."""
+        self._setup[command] = arguments
+        for _, replies in self._setup_replies.values():
+            replies.pop(command, None)
 
     async def set_up(self, node: NodeId) -> Reply:
         """Run the setup steps that a node still needs. Return the first failure or the last reply."""
         async with self._setup_locks[node]:
             process = self.lab.nodes.get(node).process
             if node not in self._setup_replies or self._setup_replies[node][0] is not process:
-                self._setup_replies[node] = (process, [])
+                self._setup_replies[node] = (process, {})
             _, replies = self._setup_replies[node]
-            while len(replies) < len(self._setup):
-                command, arguments = self._setup[len(replies)]
-                reply = await self._request(node, command, arguments, SETUP_TIMEOUT_S)
-                if reply.status != "ok":
-                    return reply
-                replies.append(reply)
-            return replies[-1]
+            steps = list(self._setup)
+            for command in steps:
+                if command not in replies:
+                    reply = await self._request(
+                        node, command, self._setup[command], SETUP_TIMEOUT_S
+                    )
+                    if reply.status != "ok":
+                        return reply
+                    replies[command] = reply
+            return replies[steps[-1]]
 
     async def call(self, node: NodeId, command: Command, *arguments: str) -> Reply:
         """Run a command on a node that has been set up. Raise `LabError` if the driver has exited."""

@@ -197,6 +197,32 @@ def test_alarm_about_a_killed_node_lasts_until_the_node_responds() -> None:
     assert run.texts("cleared") == run.texts("alarm")
 
 
+@pytest.mark.parametrize(("hosts", "missing"), [((C,), 0), ((A, C), 1)])
+def test_normal_exit_excuses_a_name_unless_it_ran_twice(
+    hosts: tuple[NodeId, ...], missing: int
+) -> None:
+    run = Run()
+    run.poll(processes=tuple(NamedProcess(":global", ":job", host) for host in hosts))
+    run.timeline.record_expected_processes(run.now)
+    for host in hosts:
+        run.timeline.record_normal_exit((":global", ":job"), host, run.now)
+    run.timeline.record_expected_processes(run.now)
+    run.poll()
+    assert len(run.timeline.missing_processes) == missing
+
+
+@pytest.mark.parametrize(
+    ("registry", "findings", "is_otp"),
+    [(":global", (), True), (":global", (HORDE,), False), ("Shop.Registry", (), False)],
+)
+def test_otp_explains_only_duplicates_in_global(
+    registry: str, findings: tuple[Finding, ...], is_otp: bool
+) -> None:
+    run = Run()
+    run.poll(findings=findings, processes=tuple(NamedProcess(registry, ":a", n) for n in (A, C)))
+    assert run.timeline.has_only_global_duplicates is is_otp
+
+
 def test_failure_names_the_missing_process() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))

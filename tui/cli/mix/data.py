@@ -50,7 +50,7 @@ class FaultResult(Struct, frozen=True):
 
     @property
     def occasion(self) -> str:
-        return f"after `{self.fault}`" if self.fault else "before any fault"
+        return f"after `{self.fault}`" if self.fault else "without a fault"
 
     def describe_failures(self) -> str:
         """Return a text such as "3 lost everywhere, 1 unreadable", which is empty without any."""
@@ -93,8 +93,8 @@ class WorkloadResult(Struct, frozen=True):
         for fault in self.faults:
             if fault.unchecked:
                 gaps.append(
-                    f"The audit {fault.occasion} did not reach {counted(fault.unchecked, 'write')}. "
-                    "Lower --rate or raise --timeout."
+                    f"The audit {fault.occasion} did not reach {counted(fault.unchecked, 'write')}, "
+                    "so a later fault can be blamed for their loss. Lower --rate or raise --timeout."
                 )
             if fault.not_serving:
                 nodes = joined(fault.not_serving)

@@ -10,9 +10,9 @@ from msgspec import Struct
 from cluster.facts import Fact, MemberChanged
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.poll import Poll
 from tui.fold.fold import fold
+from tui.sources.beam import is_global_registry
 from tui.sources.recovery_tracker import down_nodes
 from tui.status.health.findings import health_findings
 from tui.status.state.client_writes import AUDIT_SUBCODES
@@ -88,8 +88,10 @@ class Timeline:
     def has_only_global_duplicates(self) -> bool:
         """Whether duplicate names in `:global` are all that keeps the cluster from settling."""
         registries = {registry for (registry, _), hosts in self._hosts.items() if len(hosts) > 1}
+        if not registries or self.missing_processes:
+            return False
         has_other_alarm = any(alarm.subcode != "name-runs-twice" for alarm in self.alarms)
-        return registries == {GLOBAL} and not has_other_alarm and not self.missing_processes
+        return all(map(is_global_registry, registries)) and not has_other_alarm
 
     @property
     def has_settled(self) -> bool:

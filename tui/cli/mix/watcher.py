@@ -12,8 +12,7 @@ from cluster.runtime import clock
 from cluster.values.members import NodeId
 from tui.cli.mix.children import ChildCensus, ChildKind, MultipliedChildren
 from tui.cli.mix.timeline import Timeline
-from tui.engines.erlang.dist.terms import decode_term
-from tui.engines.erlang.elixir.syntax import format_name
+from tui.sources.beam import decode_process_name
 
 POLL_S: Final = 0.2
 RECOUNT_EVERY_S: Final = 1.0
@@ -54,7 +53,7 @@ class ProcessWatcher:
                     if event == "requested":
                         requests[ChildKind(owner, subject)] += 1
                     else:
-                        name = format_name(decode_term(b64decode(subject))[0])
+                        name = decode_process_name(b64decode(subject))
                         self._timeline.record_normal_exit((owner, name), node, clock.now())
             if self._census is not None:
                 self._census.record_requests(requests)

@@ -25,9 +25,11 @@ POLL_S: Final = 0.1
 def faults_in_effect(lab: BeamLab) -> list[str]:
     """Name the faults that keep a member from receiving writes from its peers."""
     faults = ["the split"] if lab.network.has_cut_links else []
-    for node in lab.nodes.current_members():
+    for node in lab.nodes.all():
+        if node.left and not node.starting:
+            continue
         if node.process is None:
-            faults.append(f"the start of {node.name}")
+            faults.append(f"the downtime of {node.name}")
         elif node.process.paused:
             faults.append(f"the pause of {node.name}")
     return faults
@@ -80,6 +82,8 @@ class AuditMonitor:
         ledger = self._workload.ledger
         while True:
             await asyncio.sleep(QUIET_S)
+            if not self._lab.nodes.running():
+                continue
             for write in self._rng.sample(ledger.writes, min(SAMPLE_SIZE, len(ledger.writes))):
                 write.is_due = True
             failed_before = self._failed_count()

@@ -60,9 +60,7 @@ class Workload:
     async def start(self) -> None:
         """Load the file on every node and start writing. Raise `WorkloadError` if it is invalid."""
         await self.driver.start()
-        copy = self.driver.lab.root / "workload.exs"
-        copy.write_text(self.file.source, encoding="utf-8")
-        self.driver.add_setup_step("load", str(copy), str(self.file.path.absolute()))
+        self.driver.add_setup_step("load", self.file.source, str(self.file.path.absolute()))
         for reply in await asyncio.gather(*map(self.driver.set_up, self.driver.running_nodes())):
             self._check_loaded(reply)
         self._loops.spawn(self._keep_writing())
@@ -171,6 +169,10 @@ class Workload:
     async def read(self, node: NodeId, write_id: int) -> Reply:
         return await self.driver.call(node, "read", str(write_id))
 
+    def new_audit(self, nodes: Sequence[NodeId]) -> Audit:
+        has_all_nodes = len(nodes) == len(self.driver.lab.nodes.names())
+        return Audit(self.read, nodes, has_all_nodes=has_all_nodes)
+
     async def audit(self, after: str, timeout_s: float) -> FaultAudit:
         """Read all acknowledged writes back, and return what changed since the previous audit.
 
@@ -184,8 +186,7 @@ class Workload:
         nodes = self.driver.running_nodes()
         await asyncio.gather(*map(self.driver.set_up, nodes))
         due = [write for write in self.ledger.writes if write.is_due]
-        has_all_nodes = len(nodes) == len(self.driver.lab.nodes.names())
-        readings = await Audit(self.read, nodes, has_all_nodes=has_all_nodes).run(due, timeout_s)
+        readings = await self.new_audit(nodes).run(due, timeout_s)
         failures = [reading for reading in readings if reading.is_new_failure]
         for reading in readings:
             reading.write.state = reading.state
