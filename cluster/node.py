@@ -332,12 +332,7 @@ class Node:
             self.reaped_keys.load()
             keys = sum(self._records.keys(p) for p in range(self.config.ring.partitions))
         out.emit(NodeStarted(self.config.profile, event.pid, keys))
-        if self.policy.merges:
-            self.trees.boot()
-            self.antientropy.boot()
-            out.set_timer(("reap",), out.now + self.config.reap.period_us)
-        else:
-            self._scrubber.schedule_pass()
+        self._start_background_repair()
         state = self._load_state()
         # An empty disk counts as new, even if an earlier boot used it briefly. A restored disk also
         # gets a new identity, so that peers don't compare its commit count with the old one.
@@ -371,6 +366,14 @@ class Node:
         if self._may_join_any_cluster() and not self.identity.knows_no_peers:
             self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
+
+    def _start_background_repair(self) -> None:
+        if self.policy.merges:
+            self.trees.boot()
+            self.antientropy.boot()
+            self._out.set_timer(("reap",), self._out.now + self.config.reap.period_us)
+        elif self.config.architecture.kind != "single":  # No other replica could repair a record.
+            self._scrubber.schedule_pass()
 
     def _is_empty_disk_in_use(self) -> bool:
         """Return whether a disk without keys keeps its identity. A voter's disk might be an older

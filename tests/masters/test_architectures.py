@@ -433,7 +433,7 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
     assert isinstance(cluster.ask("n4", counted), Refusal), (
         "a plain value is there, and is not lost"
     )
-    # Check only the master, because a follower detects corruption only when it reads the record.
+    # Check only the master, because a follower detects corruption only in its next scrub.
     if name == "n1":
         assert cluster.until(lambda: len({str(cluster.copies(n)) for n in FOUNDERS}) == 1, 20)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
@@ -99,6 +101,32 @@ def test_damage_to_unknown_keys_still_costs_the_vote() -> None:
     cluster.world.kill("n1")
     cluster.world._deliver_input(cluster.world.host("n2"), CorruptionFound("record", 0, 1))
     assert cluster.stays_without_master()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(5))
+def test_corruption_on_any_disks_never_causes_a_stale_read(seed: int) -> None:
+    rng = Random(seed)
+    cluster = ThreeVoters(*THREE, seed=seed)
+    possible = {key: {""} for key in OTHER_KEYS}
+    for step in range(12):
+        down = rng.choice(THREE)
+        cluster.world.kill(down)
+        cluster.wait(rng.choice((0.1, 3)))
+        assert cluster.until(lambda: bool(cluster.masters()))
+        master = cluster.masters()[0]
+        for key in OTHER_KEYS:
+            value = cluster.get(master, key)
+            assert value.startswith("!") or value in possible[key]
+            if rng.random() < 0.5:
+                if cluster.put(master, key, str(step)) == "ok":
+                    possible[key].clear()
+                possible[key].add(str(step))
+        disk = cluster.world.host(rng.choice(THREE)).disk
+        if stored := disk.partition_key_pairs():
+            disk.try_corrupt_record(*rng.choice(stored))
+        cluster.start(down)
+        cluster.wait(rng.choice((0, 0, 0.05, 4)))
 
 
 def test_earlier_release_gets_no_page_or_vote_that_hides_a_corrupt_record() -> None:

@@ -575,6 +575,7 @@ async def test_corrupt_record_reads_as_absent_is_reported_once_and_can_be_rewrit
     assert disk.store.load(3, b"b") is None
     assert {key for key, _ in disk.store.scan(3, b"", 10_000)} == {b"a", b"c"}
     assert disk.corruptions == [("record", 3, 1)]
+    assert disk.store.last_corrupt_positions() == (scan_position(b"b"),)
     await disk.write(2, put(b"b", b"healed"))
     assert disk.store.load(3, b"b") == record(b"healed")
     assert disk.store.keys(3) == 3
@@ -591,6 +592,9 @@ async def test_corrupt_pages_yield_no_hints_or_metadata_and_reject_writes(disk: 
         pages.write(bytes(file.stat().st_size - 2 * 4_096))
     assert list(disk.store.hints()) == []
     assert disk.store.meta("m") == b""
+    assert disk.store.scan(3, b"", 10_000) == []
+    assert disk.corruptions[-1] == ("record", 3, 1)
+    assert disk.store.last_corrupt_positions() == ()
     disk.store.persist(2, (put(b"1", b"new"), put(b"2", b"new")))
     await soon(lambda: [token for token, _ in disk.refused] == [2])
 

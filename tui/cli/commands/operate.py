@@ -205,11 +205,14 @@ def add_rebalance_commands(commands: Commands) -> None:
     )
     command.add_argument(
         "nodes",
-        nargs="+",
+        nargs="*",
         metavar="NODE",
         help="Name of a failed node that will never be restarted",
     )
     add_node_address_option(command, "HTTP address of any running node, as HOST:PORT")
+    command.add_flag(
+        "--accept-loss", "Accept the data loss that `status` reports, instead of removing nodes"
+    )
     command.add_flag("--yes", "Do not prompt for confirmation")
     command.add_flag("--json", "Print the result as JSON. Without --yes, this is a dry run")
 
@@ -274,22 +277,18 @@ def forget_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import format_removal_preview, node_removal_preview
 
+    accept_loss = getattr(args, "accept_loss", False)
+    if bool(args.nodes) == accept_loss:
+        raise CommandError("forget requires either NODE or --accept-loss", EXIT_USAGE)
+    if accept_loss:
+        return _accept_loss(args)
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)
     with exit_on_error(EXIT_USAGE, PlanError):
         result = node_removal_preview(view, now, names)
     if args.json and not args.yes:
         return print_result(to_json(result))
-    command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
-    try:
-        if not args.json:
-            print_result(format_removal_preview(result), streaming=not args.yes)
-        agreed = args.yes or _ask_confirmation(command_line)
-    except BrokenPipeError:
-        redirect_to_devnull(sys.stdout)
-        raise _confirmation_error(command_line) from None
-    if not agreed:
-        say("Nothing was changed.")
+    if not _confirm_forget(args, shlex.join(names), format_removal_preview(result)):
         return EXIT_FAILURE
     send_command(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     node_names = " ".join(names)
@@ -298,6 +297,44 @@ def forget_command(args: argparse.Namespace) -> ExitStatus:
         if args.json
         else [f"Permanently removed {node_names} from the cluster."]
     )
+
+
+def _accept_loss(args: argparse.Namespace) -> ExitStatus:
+    """Show the cluster's losses, ask for confirmation and accept them on the running nodes."""
+    from tui.cli.text.json_text import to_json
+    from tui.cli.text.partitions import format_loss_preview, loss_preview, loss_reporters
+
+    view, now = cluster_view(args.at)
+    result = loss_preview(view, now)
+    has_loss = result["partitions"] or result["new_disks"] or result["blocked_keys"]
+    if args.json and not (args.yes and has_loss):
+        return print_result(to_json(result))
+    if not has_loss:
+        return print_result(["The nodes report no data loss. Nothing was changed."])
+    addresses = loss_reporters(view, now)
+    if not addresses:
+        raise CommandError("the nodes are too old to accept a loss. Upgrade them first", EXIT_USAGE)
+    if not _confirm_forget(args, "--accept-loss", format_loss_preview(result)):
+        return EXIT_FAILURE
+    body = {"command": "accept-loss", "partitions": result["partitions"]}
+    for node_address in addresses:
+        send_command(node_address, "POST", "/command", body)
+    return print_result(to_json({**result, "done": True}) if args.json else ["Accepted the loss."])
+
+
+def _confirm_forget(args: argparse.Namespace, arguments: str, preview: list[str]) -> bool:
+    """Print the preview of a `forget` command, and return whether the user agrees to it."""
+    command_line = f"{args.prog} forget {arguments} --at {args.at} --yes"
+    try:
+        if not args.json:
+            print_result(preview, streaming=not args.yes)
+        agreed = args.yes or _ask_confirmation(command_line)
+    except BrokenPipeError:
+        redirect_to_devnull(sys.stdout)
+        raise _confirmation_error(command_line) from None
+    if not agreed:
+        say("Nothing was changed.")
+    return agreed
 
 
 def _confirmation_error(command_line: str) -> CommandError:

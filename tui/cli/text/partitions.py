@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.config import RingConfig
 from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan_ring_change
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
@@ -119,12 +119,17 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
     enough = ring.replicas - quorum + 1
     gone = {ring.members.index(name) for name in on_ring}
     left = [len(set(owners) - gone) for owners in ring.owners]
+    without_owner = {p for p, owners in enumerate(left) if not owners}
+    for observer in membership.observers:
+        for loss in view.nodes[observer].lost_partitions or ():
+            if set(names) & set(loss.holders) and set(names) >= set(loss.awaited):
+                without_owner.update(loss.partitions)
     return {
         "nodes": list(names),
         "places": len(moves.moves) if moves else 0,
         "keys": moves.keys if moves else 0,
         "partitions": ring.partitions,
-        "without_owner": [p for p, owners in enumerate(left) if not owners],
+        "without_owner": sorted(without_owner),
         "maybe_behind": [
             p for p, owners in enumerate(left) if 0 < owners < enough and owners < ring.replicas
         ],
@@ -170,6 +175,69 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
         "directories can never be used again. A removed node can rejoin with an empty data "
         "directory."
     )
+    return lines
+
+
+def loss_preview(view: ClusterView, now: int) -> dict[str, Any]:
+    """Return a JSON document that describes the losses that `forget --accept-loss` would accept."""
+    nodes = [view.nodes[name] for name in member_agreement(view, now).observers]
+    partitions: set[int] = set()
+    awaited: set[NodeId] = set()
+    new_disks: set[NodeId] = set()
+    blocked_keys = 0
+    for node in nodes:
+        new_disks.update(node.new_disks)
+        for loss in node.lost_partitions or ():
+            if loss.state != "returning":
+                partitions.update(loss.partitions)
+                awaited.update(loss.awaited)
+        if node.voting is not None and node.voting.blocked_keys:
+            blocked_keys = node.voting.blocked_keys
+            awaited.update(set(node.voting.founders) - {each.name for each in nodes})
+    return {
+        "partitions": sorted(partitions),
+        "new_disks": [node.name for node in nodes if node.unproven and node.name in new_disks],
+        "blocked_keys": blocked_keys,
+        "awaited": sorted(awaited, key=natural_sort_key),
+        "done": False,
+    }
+
+
+def loss_reporters(view: ClusterView, now: int) -> list[str]:
+    """Return the HTTP addresses of the running nodes that have to accept a loss. A master comes
+    last, because its acceptance starts the election that depends on the other nodes.
+    """
+    nodes = [view.nodes[name] for name in member_agreement(view, now).observers]
+    addresses: list[str] = []
+    for node in sorted(nodes, key=lambda node: node.rule.leads):
+        has_corruption = node.voting and (node.voting.corrupt_records or node.voting.blocked_keys)
+        if has_corruption or node.lost_partitions is not None:
+            addresses.append(node.window)
+    return addresses
+
+
+def format_loss_preview(preview: dict[str, Any]) -> list[str]:
+    """Describe the effects of accepting the cluster's losses."""
+    lines = ["Effects of accepting the loss:"]
+    if partitions := preview["partitions"]:
+        lines.append(
+            f"  The nodes will stop reporting that {counted(len(partitions), 'partition')} "
+            f"started empty: {', '.join(map(str, partitions))}."
+        )
+    if names := preview["new_disks"]:
+        lines.append(
+            "  The nodes will stop reporting that keys might have been lost with the old data "
+            f"of {joined(names, len(names))}."
+        )
+    if partitions or names:
+        lines.append("  A data directory that has been replaced can never be used again.")
+    if count := preview["blocked_keys"]:
+        lines.append(
+            f"  The master will serve the remaining copies of {counted(count, 'key')} with corrupt "
+            "records. Any later writes that those copies lack will be lost."
+        )
+    if names := preview["awaited"]:
+        lines.append(f"  To recover data instead, start {joined(names, len(names))}.")
     return lines
 
 
