@@ -73,11 +73,7 @@ from cluster.lab.shortages import explain_shortages, require_open_files
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
-from cluster.values.fault_actions import (
-    FaultRequest,
-    ToggledFault,
-    resolve_toggle,
-)
+from cluster.values.fault_actions import FaultRequest, ToggledFault, resolve_toggle
 from cluster.values.faults import FaultCommand
 from cluster.values.members import Address, NodeId
 
@@ -337,11 +333,6 @@ class Lab:
                     f"A live cluster does not support the command `{fault.text}`.",
                     kind="unsupported-order",
                 )
-
-    async def inject(self, order: FaultCommand, *nodes: NodeId) -> OutcomeMessage:
-        from cluster.compat.adapters.faults import inject
-
-        return await inject(self, order, *nodes)
 
     def has_fault(self, kind: ToggledFault, name: NodeId) -> bool:
         return self.is_paused(name) if kind == "pause" else self.links.is_isolated(name)

@@ -40,12 +40,7 @@ from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.fault_actions import (
-    FaultAction,
-    FaultRequest,
-    Toggle,
-    resolve_toggle,
-)
+from cluster.values.fault_actions import FaultAction, FaultRequest, Toggle, resolve_toggle
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Durability
 

@@ -12,11 +12,7 @@ from typing import Final, Literal, TypeVar
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.values.fault_actions import (
-    FAULT_VERBS,
-    FaultAction,
-    parse_fault,
-)
+from cluster.values.fault_actions import FAULT_VERBS, FaultAction, parse_fault
 from talk.deck.limits import replace_control_chars
 
 Relation = Literal[">", ">=", "<=", "<", "="]

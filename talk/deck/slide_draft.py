@@ -7,10 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.fault_actions import (
-    InvalidFaultError,
-    resolve_nodes,
-)
+from cluster.values.fault_actions import InvalidFaultError, resolve_nodes
 from talk.deck.comments import DeckCommand, DeckSetting
 from talk.deck.grammar.claim_block import parse_claim
 from talk.deck.grammar.conditions import parse_node_number, parse_room_number

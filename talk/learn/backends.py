@@ -17,9 +17,7 @@ from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import (
-    FaultRequest,
-)
+from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act

@@ -6,9 +6,7 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.steps import ANY, StepCommand, parse_step
 from talk.deck.model import Act
 from tui.view.key_operation import KeyOperation

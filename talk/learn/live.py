@@ -11,9 +11,7 @@ from cluster.config import ProfileName
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import (
-    FaultRequest,
-)
+from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act, ClusterSpec

@@ -14,10 +14,7 @@ from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import (
-    FaultRequest,
-    requested_fault,
-)
+from cluster.values.fault_actions import FaultRequest, requested_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act

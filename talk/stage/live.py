@@ -19,9 +19,7 @@ from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER

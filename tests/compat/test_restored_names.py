@@ -25,9 +25,7 @@ from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import PacketReceived, RequestReceived
 from cluster.sim.workers import SERVE
 from cluster.values import crdt
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.findings import Finding
 from tests.compat.names import HERE, old
 from tests.compat.support import run_python

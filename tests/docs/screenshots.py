@@ -26,9 +26,7 @@ from cluster.sim.interactive.commands import (
 )
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from tui.dashboard.key_operations import choose_coordinator

@@ -11,10 +11,7 @@ from cluster.sim.cluster import NotReachedError, SimulatedCluster
 from cluster.sim.interactive.commands import Rewind, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START, World
-from cluster.values.fault_actions import (
-    FaultAction,
-    parse_fault,
-)
+from cluster.values.fault_actions import FaultAction, parse_fault
 
 pytestmark = pytest.mark.wording
 

@@ -8,10 +8,7 @@ from collections.abc import Callable
 from textual.pilot import Pilot
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.fault_actions import (
-    FaultRequest,
-    requested_fault,
-)
+from cluster.values.fault_actions import FaultRequest, requested_fault
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp

@@ -8,11 +8,7 @@ from typing import Any
 
 from cluster.compat.adapters.faults import fault_from_words
 from cluster.compat.signatures import stand_in
-from cluster.values.fault_actions import (
-    FaultAction,
-    FaultRequest,
-    requested_fault,
-)
+from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
 from cluster.values.faults import ORDERS, FaultCommand
 from cluster.values.members import NodeId
 from tui.commands import ShowNode

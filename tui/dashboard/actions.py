@@ -15,11 +15,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.fault_actions import (
-    FaultAction,
-    FaultRequest,
-    toggle_if_repeated,
-)
+from cluster.values.fault_actions import FaultAction, FaultRequest, toggle_if_repeated
 from cluster.values.faults import BY_ORDER, describe_link
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.state import DashboardState

@@ -6,9 +6,7 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.steps import StepCommand
 from tui.commands import (
     AddTimelineMark,

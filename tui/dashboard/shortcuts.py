@@ -8,9 +8,7 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine

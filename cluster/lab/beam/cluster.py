@@ -31,11 +31,7 @@ from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
 from cluster.lab.shortages import erlang_shortage_advice, explain_shortages, require_open_files
 from cluster.runtime.process import StartedNode, kill_child
-from cluster.values.fault_actions import (
-    FaultRequest,
-    ToggledFault,
-    resolve_toggle,
-)
+from cluster.values.fault_actions import FaultRequest, ToggledFault, resolve_toggle
 from cluster.values.faults import FaultCommand
 from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
 

@@ -7,7 +7,6 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.compat.adapters.faults import ManualFault as ManualFault
 from cluster.config import (
     ArchitectureName,
     ProfileName,
@@ -21,9 +20,7 @@ from cluster.sim.interactive.manual_requests import (
     RequestResult,
 )
 from cluster.sim.options import FaultProfile
-from cluster.values.fault_actions import (
-    FaultRequest,
-)
+from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from cluster.values.versions import Versions

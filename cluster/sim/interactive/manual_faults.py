@@ -13,10 +13,7 @@ from cluster.sim.faults import FaultEpisodeInjector, TimedFault
 from cluster.sim.interactive.commands import RejectionCode
 from cluster.sim.simulator import World
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import (
-    FaultRequest,
-    resolve_toggle,
-)
+from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.faults import (
     BY_ORDER,
     DELAY_MS_MAX,

@@ -1,6 +1,6 @@
 """An interactive simulation that the user watches and injects faults into (`masterless sim`).
 
-`WatchSession` handles one command at a time: first `Setup`, then `AdvanceTime`, `StepOnce`, `ManualFault`
+`WatchSession` handles one command at a time: first `Setup`, then `AdvanceTime`, `StepOnce`, `FaultAction`
 or `Rewind`. The facts depend only on the setup and on the manual faults with their times, not on
 how the time was divided into commands. A rewind therefore replays from the start instead of storing
 snapshots. Before a manual fault, all events that are due in the same microsecond run first.
@@ -70,10 +70,7 @@ from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.undo import UndoCheckpoints
-from cluster.values.fault_actions import (
-    FaultAction,
-    Toggle,
-)
+from cluster.values.fault_actions import FaultAction, Toggle
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.steps import StepCommand

@@ -12,10 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.values.fault_actions import (
-    FAULT_VERBS,
-    InvalidFaultError,
-)
+from cluster.values.fault_actions import FAULT_VERBS, InvalidFaultError
 from cluster.values.steps import ANY, CLIENT, STEP_SYNTAX, parse_step
 from talk.deck.grammar.conditions import (
     Measures,

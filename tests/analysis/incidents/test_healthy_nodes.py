@@ -13,10 +13,7 @@ from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    FaultAction,
-    toggle_if_repeated,
-)
+from cluster.values.fault_actions import FaultAction, toggle_if_repeated
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 

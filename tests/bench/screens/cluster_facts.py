@@ -13,9 +13,7 @@ from cluster.sim.interactive.commands import (
     SimResponse,
 )
 from cluster.sim.interactive.session import WatchSession
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 
 WARM_UP_US = 8 * SECOND
 """Simulated time before the measurement, in which the cluster forms."""

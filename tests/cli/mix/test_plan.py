@@ -7,31 +7,32 @@ from pathlib import Path
 import pytest
 
 from cluster.lab.beam.options import BeamOptions
+from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import Fault, supported_faults
 from cluster.values.members import NodeId
 from masterless import main
 from tests.cli.mix.projects import write_project
-from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
+from tui.cli.commands.sim_recording import parse_fault_plan, parse_planned_fault
 from tui.cli.errors import CommandError
 from tui.cli.mix.plan import default_fault_steps, parse_fault_steps
 
 
 def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
     steps = default_fault_steps(BeamOptions(Path(), nodes=2, tick_s=None))
-    assert [step.order for step in steps if not step.settles] == [
+    assert [step.fault.order for step in steps if not step.settles] == [
         "kill", "leave", "leave", "partition", "pause",
     ]  # fmt: skip
-    assert [step.order for step in steps[1::2] if step.settles] == [
+    assert [step.fault.order for step in steps[1::2] if step.settles] == [
         "start", "start", "start", "heal", "resume",
     ]  # fmt: skip
-    assert all(step.hold_s > 75 for step in steps if step.order in ("pause", "partition"))
+    assert all(step.hold_s > 75 for step in steps if step.fault.order in ("pause", "partition"))
 
 
 @pytest.mark.parametrize(("nodes", "minority"), [("ba", "b"), ("bca", "b"), ("caebd", "ca")])
 def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) -> None:
     steps = default_fault_steps(BeamOptions(Path(), nodes=len(nodes)))
-    split = next(step for step in steps if step.order == "partition")
-    assert split.target_nodes(list(map(NodeId, nodes))) == list(minority)
+    split = next(step for step in steps if step.fault.order == "partition")
+    assert split.fault_for(list(map(NodeId, nodes))).nodes == tuple(minority)
 
 
 @pytest.mark.parametrize("port", ["abc", "0", "-1", "65534"])
@@ -48,12 +49,12 @@ def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
     steps = parse_fault_steps(
         [[f] for f in faults], BeamOptions(Path(), names=("a@web", "b", "n1"))
     )
-    assert [(step.at_s, step.order, *step.arguments) for step in steps] == [
+    assert [(step.at_s, *step.fault.text.split()) for step in steps] == [
         (1, "cut", "b@web", ">", "a@web"),
         (2, "add"),
         (3, "partition", "n4@web", "a@web"),
         (4, "kill", "n1@web"),
-        (9, "slow", "n1@web", "2000"),
+        (9, "slow", "n1@web", "2000ms"),
     ]
     assert [step.settles for step in steps] == [False] * 4 + [True]
 
@@ -61,15 +62,15 @@ def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
 @pytest.mark.parametrize("fault", [f for f in supported_faults("deck") if f.takes == "node"])
 def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
     arguments = [["1", fault.kind, "n2"]]
-    assert parse_fault_and_args(parse_fault_plan(arguments, 10**9)[0], ["n2"]) == (
+    assert parse_planned_fault(parse_fault_plan(arguments, 10**9)[0], ["n2"]) == FaultAction(
         fault.kind,
-        ["n2"],
+        ("n2",),
     )
     if fault.kind in ("wipe", "drain"):
         with pytest.raises(CommandError, match=f"`{fault.kind}` is not supported: .* Use "):
             parse_fault_steps(arguments, BeamOptions(Path()))
     else:
-        assert parse_fault_steps(arguments, BeamOptions(Path()))[0][:2] == (
+        assert parse_fault_steps(arguments, BeamOptions(Path()))[0].fault == FaultAction(
             fault.kind,
             ("n2@127.0.0.1",),
         )

@@ -18,6 +18,7 @@ from cluster.lab.beam.cluster import is_elixir_installed
 from cluster.lab.beam.logs import read_tail
 from cluster.lab.beam.options import BeamOptions
 from cluster.runtime import clock
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from tests.cli.mix.projects import write_project
 from tui.api.recording import Recording
@@ -181,13 +182,13 @@ async def test_split_duplicates_a_name_and_undo_reverts_a_split_and_a_new_node(
         assert f"node 2 has port {lab.ports[n2]}" in read_tail(lab.log_path(n2))
         await until(lambda: timeline.view.observed.process_total == 1)
         events.clear()
-        await lab.inject("partition", n2)
+        await lab.apply_fault(FaultAction("partition", (n2,)))
         await until(lambda: any(event.kind == "duplicate" for event in events))
-        await lab.inject("undo")
-        await lab.inject("add")
+        await lab.apply_fault(FaultAction("undo"))
+        await lab.apply_fault(FaultAction("add"))
         assert len(set(lab.ports.values())) == 3
         await until(lambda: len(session.last_poll.rows) == 3)
-        await lab.inject("undo")
+        await lab.apply_fault(FaultAction("undo"))
         timeline.quiet_since = clock.now()
         await until(lambda: timeline.has_settled)
         assert timeline.view.observed.process_total == 1

@@ -27,9 +27,7 @@ from cluster.sim.interactive.links import (
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
 from tui.cli.commands import sim

@@ -18,9 +18,7 @@ from cluster.sim.interactive.manual_requests import (
 )
 from cluster.sim.interactive.session import WORKLOAD_START_US, WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 
 

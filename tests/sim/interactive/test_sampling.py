@@ -13,9 +13,7 @@ from cluster.facts import Fact, MessageReceived, MessageSent, WatchSampled
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from tests.sim.interactive.test_session import play
 from tui.fold.fold import fold
 from tui.scene import Scene

@@ -30,11 +30,7 @@ from cluster.sim.interactive.commands import (
 )
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    FaultAction,
-    parse_fault,
-    toggle_if_repeated,
-)
+from cluster.values.fault_actions import FaultAction, parse_fault, toggle_if_repeated
 from cluster.values.members import NodeId
 
 LONG_US = 10_000_000

@@ -7,10 +7,7 @@ from cluster.sim.interactive.commands import Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    FAULT_VERBS,
-    parse_fault,
-)
+from cluster.values.fault_actions import FAULT_VERBS, parse_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
 

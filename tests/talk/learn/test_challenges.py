@@ -8,10 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.values.fault_actions import (
-    parse_fault,
-    toggle_if_repeated,
-)
+from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import NodeId
 from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import DeckError

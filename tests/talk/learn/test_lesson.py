@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from talk.deck.model import Act, DeckError
 from talk.learn.controls import matches_fault
 from talk.learn.progress import CompletedLessons

@@ -26,9 +26,7 @@ from cluster.sim.interactive.commands import (
 from cluster.sim.interactive.links import MAY_DIFFER, parse_link, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from talk.learn.lesson import BUNDLED, open_lessons
 from talk.site import build
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium

@@ -11,9 +11,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import InteractiveSim
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from tests.tui.headless import (
     COLOUR,
     see,

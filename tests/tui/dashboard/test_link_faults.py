@@ -15,9 +15,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.fault_actions import (
-    FaultAction,
-)
+from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
 from cluster.values.members import Address, NodeId
 from tests.tui.story import QUIET, view_at

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import ManualFault
 from cluster.sim.interactive.manual_faults import CUTS, FaultRefusedError
 from cluster.store.ring import fixed_master, partition_of
+from cluster.values.fault_actions import FaultAction, FaultRequest, toggle_if_repeated
 from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
@@ -284,7 +284,11 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
     order = undo_fault_command(scene) if action == "undo" else ORDERS[action]
     before, cuts_before = run.truth().running.keys(), cuts()
     try:
-        run.simulation.apply_action(ManualFault(order, "" if action == "undo" else node or ""))
+        run.simulation.apply_action(
+            toggle_if_repeated(
+                FaultAction(order, (node,) if node and action not in ("undo", "add") else ())
+            )
+        )
     except FaultRefusedError as error:
         yield f"the footer offers {label!r}, which is refused: {error}"
         return
@@ -308,7 +312,7 @@ CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
 
 
 def false_statements(
-    run: Run, *, press_keys: bool = True, script: Mapping[float, ManualFault] | None = None
+    run: Run, *, press_keys: bool = True, script: Mapping[float, FaultRequest] | None = None
 ) -> list[str]:
     """Run a simulation, and return the first mismatch of each kind between the dashboard and the
     simulator. `script` has the user's commands, by the second at which they are entered.

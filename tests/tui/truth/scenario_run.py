@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
-from typing import Final, cast
+from typing import Final
 from unittest.mock import patch
 
 from cluster.config import SECOND
 from cluster.sim.interactive import session
-from cluster.sim.interactive.commands import ManualFault, Setup
-from cluster.values.faults import FaultCommand
+from cluster.sim.interactive.commands import Setup
+from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.tui.truth.data import Requests, marker_holders
 from tests.tui.truth.run import FORMED_US, Run
@@ -65,8 +65,7 @@ class ScenarioRun(Run):
         self.observations.append(Observation(self))
         for step in self.scenario.steps:
             if isinstance(step, str):
-                verb, _, subject = step.partition(" ")
-                self.simulation.apply_action(ManualFault(cast("FaultCommand", verb), subject))
+                self.simulation.apply_action(toggle_if_repeated(parse_fault(step)))
                 continue
             for second in range(1, step + 1):
                 self.requests = {}

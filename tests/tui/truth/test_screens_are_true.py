@@ -5,15 +5,14 @@ tests.tui.truth` to check more random seeds.
 from __future__ import annotations
 
 from itertools import takewhile
-from typing import cast
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.sim.faults import TimedFault
-from cluster.sim.interactive.commands import ManualFault, Setup
-from cluster.values.faults import FaultCommand
+from cluster.sim.interactive.commands import Setup
+from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from tests.tui.truth.checks import false_statements, node_states, press
 from tests.tui.truth.run import FAULTS_US, Run, setup_of
 from tui.fold.fold import fold
@@ -74,7 +73,8 @@ def test_frames_of_combined_faults_are_true(
     run = Run(Setup(1, 5, "calm", seconds * SECOND, 0, answers_per_s=2, replicas=replicas))
     words = {at: command.partition(" ") for at, command in commands.items()}
     script = {
-        at: ManualFault(cast("FaultCommand", verb), rest) for at, (verb, _, rest) in words.items()
+        at: toggle_if_repeated(parse_fault(f"{verb} {rest}"))
+        for at, (verb, _, rest) in words.items()
     }
     assert not false_statements(run, press_keys=False, script=script)
 
@@ -83,7 +83,7 @@ def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
     run = run_of("masterless", 3, TimedFault(1, "cut", SECOND, 0, "n1", ("n2",)))
     scenes = run.scenes()
     next(scenes)
-    run.simulation.apply_action(ManualFault("pause", "n3"))
+    run.simulation.apply_action(parse_fault("pause n3"))
     scene = next(scene for scene in scenes if run.elapsed_s > 1)
     (label,) = (a.labels[0] for a in footer_actions(scene, "home") if a.actions == ("undo",))
     assert label == "heal"
@@ -117,7 +117,7 @@ def test_start_and_join_are_not_told_as_failures() -> None:
 
     assert states_during(1_500 * MS) == {"STARTING", "HEALTHY"}
     run.world.run(run.world.now + FRESH_US)
-    run.simulation.apply_action(ManualFault("add"))
+    run.simulation.apply_action(parse_fault("add"))
     assert states_during(SECOND) == {"DEGRADED", "HEALTHY"}
 
 
@@ -126,9 +126,9 @@ def test_node_added_during_a_split_joins_one_side() -> None:
     run = Run(Setup(1, 5, duration_us=9 * SECOND, rooms=0, answers_per_s=0))
     for scene in takewhile(lambda _: run.elapsed_s < 9, run.scenes()):
         if run.elapsed_s == 0.5:
-            run.simulation.apply_action(ManualFault("partition", "n1,n2"))
+            run.simulation.apply_action(parse_fault("partition n1,n2"))
         elif run.elapsed_s == 5:
-            run.simulation.apply_action(ManualFault("add"))
+            run.simulation.apply_action(parse_fault("add"))
         elif run.elapsed_s > 5:
             (split,) = scene.view.incidents
             assert not split.stage("back").began
@@ -141,7 +141,7 @@ def test_node_added_during_a_split_joins_one_side() -> None:
 def test_killed_master_of_one_side_needs_a_failover() -> None:
     run = Run(Setup(1, 5, "calm", 10 * SECOND, 0, "failover", answers_per_s=0))
     scenes = run.scenes()
-    for fault, until_s in (ManualFault("partition", "n1,n2"), 7), (ManualFault("kill", "n1"), 9):
+    for fault, until_s in (parse_fault("partition n1,n2"), 7), (parse_fault("kill n1"), 9):
         next(scenes)
         run.simulation.apply_action(fault)
         scene = next(scene for scene in scenes if run.elapsed_s >= until_s)

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from cluster.sim.interactive.commands import AdvanceTime, Setup, SimResponse
     from cluster.sim.interactive.session import WatchSession
     from cluster.values.fault_actions import FaultAction, FaultRequest
-    from cluster.values.faults import FaultCommand
     from tui.recording.writer import Recorder
 
 BATCH_US: Final = 50_000
@@ -127,13 +126,6 @@ def _parse_sim_faults(planned: list[PlannedFault], node_count: int) -> list[Faul
             node_count += 1
         requests.append(toggle_if_repeated(fault))
     return requests
-
-
-def parse_fault_and_args(
-    requested: PlannedFault, known_nodes: Iterable[str]
-) -> tuple[FaultCommand, list[str]]:
-    fault = parse_planned_fault(requested, known_nodes)
-    return fault.order, fault.compact_arguments.replace(",", " ").split()
 
 
 def parse_planned_fault(requested: PlannedFault, known_nodes: Iterable[str]) -> FaultAction:

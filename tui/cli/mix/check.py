@@ -15,6 +15,7 @@ from cluster.lab.beam.options import OTP_TICK_S
 from cluster.lab.beam.workload.monitor import faults_in_effect
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
+from cluster.values.fault_actions import toggle_if_repeated
 from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
 from tui.cli.mix.data import DataCheck, FaultResult, fault_result
@@ -168,16 +169,16 @@ class FaultTest:
 
     async def _inject(self, step: FaultStep) -> ErrorText:
         lab = self._session.lab
-        arguments = step.target_nodes(self._busiest_first)
-        command = " ".join((START_ALONE if step.alone else step.order, *arguments))
+        fault = step.fault_for(self._busiest_first)
+        command = f"{START_ALONE} {fault.nodes[0]}" if step.alone else fault.text
         self._current_fault.append(InjectedFault(self._second(), command, lab.log_sizes()))
         self._timeline.record_expected_processes(clock.now())
         self._timeline.emit_event("fault", f"Fault: {command}", clock.now())
         try:
             if step.alone:
-                await lab.restart_alone(arguments[0])
+                await lab.restart_alone(fault.nodes[0])
             else:
-                await lab.inject(step.order, *arguments)
+                await lab.apply_fault(toggle_if_repeated(fault))
         except LabError as error:
             if isinstance(error, StartError):
                 print_mix_output(f"{error.output}\n".encode())
@@ -192,7 +193,7 @@ class FaultTest:
         lab = self._session.lab
         if faults_in_effect(lab) or lab.network.max_injected_delay_s:
             return False
-        if "leave" in (step.order, following.order):
+        if "leave" in (step.fault.order, following.fault.order):
             return False
         return following.at_s - step.at_s >= SEPARATE_FAULTS_S
 

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from cluster.lab.beam.cluster import UNSUPPORTED, unsupported_fault_message
 from cluster.lab.beam.options import BeamOptions
-from cluster.values.faults import FaultCommand
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
-from tui.cli.commands.sim_recording import parse_fault_and_args, parse_fault_plan
+from tui.cli.commands.sim_recording import parse_fault_plan, parse_planned_fault
 from tui.cli.errors import EXIT_USAGE, CommandError
 
 REACTION_S: Final = 5.0
@@ -24,8 +24,7 @@ START_ALONE: Final = "start-alone"
 
 
 class FaultStep(NamedTuple):
-    order: FaultCommand
-    arguments: tuple[NodeId, ...] = ()
+    fault: FaultAction
     at_s: float = 0.0
     """The earliest time of the step, in seconds since the cluster first settled."""
     hold_s: float = 0.0
@@ -39,10 +38,10 @@ class FaultStep(NamedTuple):
     title: str = ""
     """The name of the fault that this step ends. If it is empty, the report lists the commands."""
 
-    def target_nodes(self, nodes_by_load: Sequence[NodeId]) -> list[NodeId]:
-        """Return the arguments with a node in the place of each `BUSIEST`."""
+    def fault_for(self, nodes_by_load: Sequence[NodeId]) -> FaultAction:
+        """Return the fault with a node in the place of each `BUSIEST`."""
         nodes = iter(nodes_by_load)
-        return [next(nodes) if each == BUSIEST else each for each in self.arguments]
+        return self.fault.with_node_names(lambda name: next(nodes) if name == BUSIEST else name)
 
 
 def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> list[FaultStep]:
@@ -57,21 +56,27 @@ def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> lis
     silent_s = options.failure_detection_s + REACTION_S
     busiest, minority = (BUSIEST,), (BUSIEST,) * max(1, (len(names) - 1) // 2)
     steps = [
-        FaultStep("kill", busiest, hold_s=REACTION_S),
-        FaultStep("start", busiest, settles=True),
+        FaultStep(FaultAction("kill", busiest), hold_s=REACTION_S),
+        FaultStep(FaultAction("start", busiest), settles=True),
     ]
     for name in names:
-        start = FaultStep("start", (name,), settles=True, continues=True)
-        steps += [FaultStep("leave", (name,)), start]
+        start = FaultStep(FaultAction("start", (name,)), settles=True, continues=True)
+        steps += [FaultStep(FaultAction("leave", (name,))), start]
     steps[-1] = steps[-1]._replace(continues=False, title="rolling restart")
     if late_join:
         last = (names[-1],)
-        steps += [FaultStep("leave", last), FaultStep("start", last, settles=True, alone=True)]
-    steps += [FaultStep("partition", minority, hold_s=silent_s), FaultStep("heal", settles=True)]
+        steps += [
+            FaultStep(FaultAction("leave", last)),
+            FaultStep(FaultAction("start", last), settles=True, alone=True),
+        ]
+    steps += [
+        FaultStep(FaultAction("partition", minority), hold_s=silent_s),
+        FaultStep(FaultAction("heal"), settles=True),
+    ]
     return [
         *steps,
-        FaultStep("pause", busiest, hold_s=silent_s),
-        FaultStep("resume", busiest, settles=True),
+        FaultStep(FaultAction("pause", busiest), hold_s=silent_s),
+        FaultStep(FaultAction("resume", busiest), settles=True),
     ]
 
 
@@ -89,10 +94,10 @@ def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> lis
         alone = text.split()[:1] == [START_ALONE]
         if alone:
             text = text.replace(START_ALONE, "start", 1)
-        order, words = parse_fault_and_args(planned._replace(text=text), names)
-        if order in UNSUPPORTED:
-            raise CommandError(f"--inject: {unsupported_fault_message(order)}", EXIT_USAGE)
-        if order == "add":
+        fault = parse_planned_fault(planned._replace(text=text), names)
+        if fault.order in UNSUPPORTED:
+            raise CommandError(f"--inject: {unsupported_fault_message(fault.order)}", EXIT_USAGE)
+        if fault.order == "add":
             names.append(options.node_name(len(names) + 1))
-        steps.append(FaultStep(order, tuple(map(NodeId, words)), planned.at_us / 1e6, alone=alone))
+        steps.append(FaultStep(fault, planned.at_us / 1e6, alone=alone))
     return [*steps[:-1], steps[-1]._replace(settles=True)]

@@ -14,9 +14,7 @@ from cluster.messages import PutRequest
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
 from cluster.store.ring import partition_of
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tui.draw.cluster_drawing import KEY_MARK

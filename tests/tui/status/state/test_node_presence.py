@@ -11,9 +11,7 @@ import pytest
 from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import START, WatchSession
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from tests.tui.status.diagnoses import shown
 from tui.fold.fold import fold
 from tui.scene import Scene

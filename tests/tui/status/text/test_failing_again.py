@@ -13,9 +13,7 @@ from cluster.facts import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures, shown
 from tests.tui.story import DEAD_STATE, KILLED, N4, STARTED, SUSPECT, Teller, fall, mourn, opening

@@ -13,9 +13,7 @@ from cluster.facts import Fact, HintsDelivered
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.fault_actions import (
-    parse_fault,
-)
+from cluster.values.fault_actions import parse_fault
 from tests.tui.status.diagnoses import diagnosis, figures
 from tui.fold.fold import fold
 from tui.status.health.verdict import verdict
