@@ -89,8 +89,25 @@ def test_slow_reads_end_at_the_deadline_without_a_false_loss() -> None:
         return Reply("ok")
 
     readings = audit(read, [AcknowledgedWrite(number, A, 0) for number in range(1_000)])
-    assert 0 < len(readings) < 100
+    assert 0 < len(readings) < 200
     assert not any(reading.state for reading in readings)
+
+
+def test_audit_does_not_overload_a_slow_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.lab.beam.workload.audit.RETRY_EVERY_S", 0)
+    monkeypatch.setattr("cluster.lab.beam.workload.audit.SLOW_READ_S", 0.005)
+    queue: list[int] = []
+
+    async def read(_node: NodeId, write_id: int) -> Reply:
+        queue.append(write_id)
+        await asyncio.sleep(0)
+        is_overloaded = len(queue) > 10
+        await asyncio.sleep(0.01 if is_overloaded else 0)
+        queue.remove(write_id)
+        return Reply("unknown" if is_overloaded else "ok")
+
+    readings = audit(read, [AcknowledgedWrite(number, A, 0) for number in range(48)], 10)
+    assert [reading.state for reading in readings] == [None] * 48
 
 
 def test_spans_say_when_and_through_which_node() -> None:

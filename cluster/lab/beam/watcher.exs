@@ -67,9 +67,10 @@ defmodule Masterless.Watcher do
   defp handle({:judge, pid, reason}, state) do
     {process, state} = pop_in(state.watched[pid])
     is_stopping = match?({:stopping, _}, :init.get_status())
+    names = Enum.reject(process.names, &taken_over?/1)
 
     if normal_exit?(reason, process) and not is_stopping,
-      do: %{state | events: Enum.map(process.names, &ended_event/1) ++ state.events},
+      do: %{state | events: Enum.map(names, &ended_event/1) ++ state.events},
       else: state
   end
 

@@ -223,6 +223,16 @@ def test_otp_explains_only_duplicates_in_global(
     assert run.timeline.has_only_global_duplicates is is_otp
 
 
+def test_name_that_was_handed_over_is_still_expected() -> None:
+    run = Run()
+    run.poll(processes=(NamedProcess(":global", ":job", C),))
+    run.timeline.record_expected_processes(run.now)
+    run.timeline.record_normal_exit((":global", ":job"), C, run.now)
+    run.poll(processes=(NamedProcess(":global", ":job", A),))
+    run.poll()
+    assert [process.last_node for process in run.timeline.missing_processes] == [A]
+
+
 def test_failure_names_the_missing_process() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))

@@ -67,6 +67,8 @@ class Timeline:
         """The names that must come back, each with the node that last ran it."""
         self._duplicated_at: dict[_ProcessName, int] = {}
         """The time at which each name last ran twice, if it hasn't run steadily since."""
+        self._ended_on: dict[_ProcessName, NodeId] = {}
+        """The expected names that ended normally. They are expected again if they only moved."""
         self._stranded_at: dict[_ProcessName, int] = {}
         """The time since which each name has been missing together with its node."""
         self.outages: dict[_ProcessName, ProcessOutage] = {}
@@ -118,12 +120,13 @@ class Timeline:
 
     def record_normal_exit(self, name: _ProcessName, node: NodeId, now: int) -> None:
         """Stop expecting a name whose process has finished. One of two duplicates must survive."""
-        if name in self._duplicated_at:
+        if name in self._duplicated_at or self._hosts.get(name, (node,)) != (node,):
             return
         if name in self._registered_at:
             self._registered_at[name] = now
         self._stranded_at.pop(name, None)
         if self._expected.pop(name, None) is not None:
+            self._ended_on[name] = node
             text = f"Ended normally on {node}: {_describe_names([name])}"
             self.emit_event("process-ended", text, now)
 
@@ -191,6 +194,9 @@ class Timeline:
             hosts[name] = (*hosts.get(name, ()), process.node)
         self._hosts = hosts
         self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
+        for name in self._ended_on.keys() & hosts.keys():
+            if hosts[name] != (self._ended_on[name],):
+                self._expected[name] = self._ended_on.pop(name)
         self._track_outages(poll)
         self._track_duplicates(poll.at)
         changes: dict[tuple[EventKind, str], list[_ProcessName]] = {}

@@ -9,13 +9,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.lab.beam.driver import Reply
+from cluster.lab.beam.driver import CALL_TIMEOUT_S, Reply
 from cluster.lab.beam.workload.ledger import AcknowledgedWrite
 from cluster.values.members import NodeId
 from cluster.values.writes import WriteState
 
-READERS: Final = 8
-"""Number of concurrent reads through each node."""
+READERS: Final = 24
+"""The initial number of concurrent reads through each node."""
+SLOW_READ_S: Final = CALL_TIMEOUT_S / 2
+"""Each slower read removes a reader, so that the audit's own queue doesn't make reads time out."""
 RETRY_EVERY_S: Final = 1.0
 
 Read = Callable[[NodeId, int], Awaitable[Reply]]
@@ -40,17 +42,18 @@ class Audit:
         self._read = read
         self._nodes = nodes
         self._has_all_nodes = has_all_nodes
+        self._readers = READERS
         self._readings: dict[int, Reading] = {}
 
     async def run(self, writes: Sequence[AcknowledgedWrite], timeout_s: float) -> list[Reading]:
-        """Read the writes for up to `timeout_s`, and then retry the failures for as long again.
+        """Read the writes for up to twice `timeout_s`, and then retry the failures for `timeout_s`.
 
         The result omits the writes that weren't reached. The order of the reads is random, so the
         other writes are a fair sample.
         """
         loop = asyncio.get_running_loop()
         shuffled = Random(len(writes)).sample(writes, len(writes))
-        await self._read_all(shuffled, loop.time() + timeout_s)
+        await self._read_all(shuffled, loop.time() + 2 * timeout_s)
         deadline = loop.time() + timeout_s
         while loop.time() < deadline:
             failed = [each.write for each in self._readings.values() if each.is_new_failure]
@@ -61,15 +64,20 @@ class Audit:
         return list(self._readings.values())
 
     async def _read_all(self, writes: Sequence[AcknowledgedWrite], deadline: float) -> None:
+        loop = asyncio.get_running_loop()
         remaining = iter(writes)
 
         async def read_remaining() -> None:
             for write in remaining:
-                if asyncio.get_running_loop().time() >= deadline:
+                began = loop.time()
+                if began >= deadline:
                     return
                 self._readings[write.id] = await self._read_everywhere(write)
+                if loop.time() - began > SLOW_READ_S and self._readers > 1:
+                    self._readers -= 1
+                    return
 
-        await asyncio.gather(*(read_remaining() for _ in range(READERS)))
+        await asyncio.gather(*(read_remaining() for _ in range(self._readers)))
 
     async def _read_everywhere(self, write: AcknowledgedWrite) -> Reading:
         replies = await asyncio.gather(*(self._read(node, write.id) for node in self._nodes))
