@@ -39,7 +39,7 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
     Raise `CommandError` if a path isn't writable, or if writing to it would overwrite an input file
     or another output file.
     """
-    from talk.rehearsal import experiment_results_path
+    from talk.stage.rehearsal_format import experiment_results_path
 
     outputs: dict[str, Path | None] = {
         "--json": args.json,
@@ -257,9 +257,9 @@ def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
 
 def saved_experiment_results(deck: Deck) -> list[ExperimentRecord]:
     """Return the experiment results that were saved with the fallback recording, or an empty list."""
-    from talk.rehearsal import experiment_results_path
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import load_experiment_results
+    from talk.stage.rehearsal_format import experiment_results_path
 
     if not deck.fallback:
         return []

@@ -14,7 +14,6 @@ Experiment results are saved next to the recording in `NAME.pairs.json`.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from pathlib import Path
@@ -30,7 +29,8 @@ from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
-from talk.deck.model import Deck, Slide
+from talk.deck.model import Deck
+from talk.stage.rehearsal_format import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from tui.recording.writer import Recorder
 
 if TYPE_CHECKING:
@@ -84,17 +84,6 @@ class TimingError(Exception):
     """The timings file can't be read or written."""
 
 
-def slide_names(slides: Sequence[Slide]) -> list[str]:
-    """Return a unique name for each slide: its title, followed by a number if the title repeats."""
-    seen: Counter[str] = Counter()
-    unique_names: list[str] = []
-    for slide in slides:
-        title = slide.title or "(no title)"  # verbatim
-        seen[title] += 1
-        unique_names.append(title if seen[title] == 1 else f"{title} ({seen[title]})")
-    return unique_names
-
-
 def timings_path(deck: Deck) -> Path:
     """Return the path of a deck's timings file, such as `talk.pace.json` for `talk.md`."""
     return Path(deck.path).with_suffix(".pace.json")
@@ -132,10 +121,6 @@ def save_timing(deck: Deck, timing: RehearsalTiming) -> Path:
 
 # --- the recording ---------------------------------------------------------------------------------
 
-KIND: Final = "talk"
-"""The kind of the marks that a rehearsal writes to the recording."""
-RENEWED: Final = "another cluster"  # verbatim
-LEFT: Final = "slide left"  # verbatim
 GAP_US: Final = 1_000
 """Gap between consecutive clusters in the recording's timeline, in microseconds."""
 
@@ -240,8 +225,3 @@ class RehearsalRecorder:
         finally:
             with suppress(OSError) if self.error_message else nullcontext():
                 self._recorder.close()
-
-
-def experiment_results_path(path: Path) -> Path:
-    """Return the path of the file that stores a recording's experiment results."""
-    return path.with_suffix(".pairs.json")

@@ -22,6 +22,7 @@ from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import parse_node_number
 from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.inline import RawHtml
+from talk.deck.languages import lexer_of
 from talk.deck.markdown import (
     CONTROL_LANGUAGES,
     FILE,
@@ -43,7 +44,6 @@ from talk.deck.model import (
     line_text,
     slide_actions,
 )
-from talk.pictures.code import lexer_of
 
 WORDS_MAX: Final = 18
 """Maximum number of words next to a live diagram. More text distracts the audience from the

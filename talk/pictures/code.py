@@ -5,11 +5,9 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final
 
-from pygments.lexer import Lexer
-from pygments.lexers import get_lexer_by_name, get_lexer_for_filename
 from pygments.token import STANDARD_TYPES
-from pygments.util import ClassNotFound
 
+from talk.deck.languages import lexer_of
 from tui.draw.frame import StyledText
 from tui.draw.themes import SYNTAX
 
@@ -37,13 +35,3 @@ def highlight_syntax(lines: tuple[str, ...], language: str) -> tuple[StyledText,
             if part:
                 rows[-1].append((part, role))
     return tuple(rows)
-
-
-def lexer_of(language: str) -> Lexer | None:
-    """Return the Pygments lexer for a language name or file extension, or None if there is none."""
-    for find, name in ((get_lexer_by_name, language), (get_lexer_for_filename, f"x.{language}")):
-        try:
-            return find(name, stripnl=False, ensurenl=False)
-        except ClassNotFound:
-            continue
-    return None

@@ -13,12 +13,12 @@ import msgspec
 from msgspec import Struct
 
 from talk.stage.claims import ClaimState
+from talk.stage.commands import PresenterCommand
 
 # --- messages from a view --------------------------------------------------------------------------
 
 KEY_MESSAGE_BYTES_MAX: Final = 256
 """Maximum size of a key press message, in bytes."""
-PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", "black"]
 
 
 class PresenterKeyPress(Struct, frozen=True, forbid_unknown_fields=True):

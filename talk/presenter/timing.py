@@ -13,7 +13,8 @@ from talk.deck.model import Deck, Slide
 from talk.deck.titles import slide_title
 from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import DeckOutline, PaceBaseline, SlideKind, SlideOverviewEntry, TalkPace
-from talk.rehearsal import TalkTimings, slide_names
+from talk.rehearsal import TalkTimings
+from talk.stage.rehearsal_format import slide_names
 
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
 

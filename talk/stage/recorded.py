@@ -27,7 +27,6 @@ from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Act, ClusterSpec, Deck
 from talk.deck.vocabulary import BEAM
-from talk.rehearsal import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from talk.stage.backend import (
     SIMULATED_PREFIX,
     ActionResult,
@@ -37,6 +36,7 @@ from talk.stage.backend import (
     SlowdownFactor,
     TalkBackendError,
 )
+from talk.stage.rehearsal_format import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
 from tui.view.model import ClusterView

@@ -12,10 +12,11 @@ from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 
-from talk.presenter.model import DeckOutline, PresenterCommand, PresenterSnapshot, StageMessage
+from talk.presenter.model import DeckOutline, PresenterSnapshot, StageMessage
 from talk.presenter.terminal.connection import PresenterConnection
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
+from talk.stage.commands import PresenterCommand
 from tui.dashboard.frame_widget import FrameView
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, initial_appearance

@@ -12,8 +12,9 @@ from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSMsgTy
 from aiohttp.client_exceptions import ClientConnectorError, WSServerHandshakeError
 
 from cluster.undecodable import UNDECODABLE
-from talk.presenter.model import PresenterCommand, PresenterKeyPress, StageMessage
+from talk.presenter.model import PresenterKeyPress, StageMessage
 from talk.presenter.server import PresenterViewError
+from talk.stage.commands import PresenterCommand
 
 RETRY_S: Final = (0.5, 1.0, 2.0, 4.0)
 MESSAGE_BYTES_MAX: Final = 4 * 1_048_576

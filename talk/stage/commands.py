@@ -1,0 +1,7 @@
+"""The commands that the stage accepts from a presenter view."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", "black"]
