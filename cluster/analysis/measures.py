@@ -99,6 +99,8 @@ class RunMetrics(Struct, frozen=True):
     dual_master_us: int = 0
     shared_terms: tuple[int, ...] = ()
     """Terms that had more than one master. A correct election never produces such a term."""
+    lost_buckets: tuple[int, ...] = ()
+    """The start of each time bucket in which a lost write began."""
 
     @property
     def availability(self) -> float | None:
@@ -126,6 +128,7 @@ def compute_run_metrics(
         availability.record_operation(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
     writes = _find_write_anomalies(history)
+    lost_indexes = {(each.write.invoked - began) // bucket_us for each in writes.lost}
     return RunMetrics(
         began=began,
         until=until,
@@ -145,6 +148,7 @@ def compute_run_metrics(
         moved=count_replica_moves(history.owners_before, history.owners_after),
         dual_master_us=split_brain_duration_us(history.master_spans, until),
         shared_terms=terms_with_several_masters(history.master_spans),
+        lost_buckets=tuple(began + index * bucket_us for index in sorted(lost_indexes)),
     )
 
 

@@ -12,6 +12,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from itertools import product
 from random import Random
+from typing import Final
 
 from msgspec import Struct
 
@@ -25,14 +26,21 @@ from cluster.analysis.history import (
     decode_value,
 )
 from cluster.analysis.masters import MasterSpan
+from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import TimeUs
 from cluster.facts import WorkloadCounted
-from cluster.lab.connections import PlayerConnections, QuorumReadResult
+from cluster.lab.connections import PlayerConnections, PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.ledger import AckedWriteLedger, LostWriteReport
 from cluster.lab.processes import NodeAddresses
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
+
+_OUTCOMES: Final[dict[PutResult, OperationOutcome]] = {
+    "acknowledged": "ok",
+    "refused": "failed",
+    "maybe": "maybe",
+}
 
 
 class QuizAnswer(Struct, frozen=True):
@@ -191,6 +199,7 @@ class Workload:
         self._nodes = nodes
         self._player_connections = connections
         self._turn = 0
+        self._write_attempts = WriteAttempts()
         self._failed_at: dict[NodeId, int] = {}
         self._tasks = TaskSet()
         self._attempts = 0
@@ -274,7 +283,10 @@ class Workload:
         try:
             for node in self._nodes_in_request_order():
                 operation.node = node.name
+                began = self._facts.now()
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
+                ended = self._facts.now()
+                self._write_attempts.record(node.name, answer.key, _OUTCOMES[result], began, ended)
                 if result == "acknowledged":
                     self._record_acknowledged(answer)
                     operation.retried = outcome_unknown
@@ -355,6 +367,8 @@ class Workload:
         while True:
             await asyncio.sleep(self.options.period_us / 1_000_000)
             now = self._facts.now()
+            members = [node.name for node in self._nodes()]
+            self._facts.emit(self._write_attempts.take_report(now, members))
             self._emit_totals(now - last)
             last = now
 
@@ -414,6 +428,9 @@ class Workload:
         self._audited = audit.checked
         self._unreadable = len(audit.unreadable_keys)
         self._audits += 1
+        self._facts.emit(
+            self._write_attempts.audit_report(len(keys), lost=missing, unreadable=unanswered)
+        )
         return audit
 
     async def _read_with_retries(self, key: str) -> QuorumReadResult | None:

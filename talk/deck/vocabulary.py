@@ -72,7 +72,7 @@ and its players, whose answers `audit` reads back. `split` drops packets silentl
 """
 BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
 """The actions that make a slide use the five nodes of the final design."""
-BEAM_PICTURES: Final = ("rooms", "matrix", "phone")
+BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients")
 VERBS: Final[dict[str, ActionSyntax]] = {
     verb.name: verb
     for verb in (
@@ -133,7 +133,7 @@ STOPS: Final = (
     "partial-views",
 )
 """The arguments of the `architecture` diagram, in the order in which the design evolves."""
-COMPANIONS: Final = ("answers", "stages", "kills", "sequence")
+COMPANIONS: Final = ("answers", "stages", "kills", "sequence", "clients")
 """The values of the `with` option, which adds a second diagram to a diagram of the cluster."""
 BAR_OPTIONS: Final = ("source", "best")
 """The options of the `bars` diagram that are not bars."""
@@ -180,6 +180,9 @@ LIVES: Final[dict[str, DiagramKind]] = {
         DiagramKind("cluster", "", "right", "the nodes, and the ring's partitions by health"),
         DiagramKind("sequence", "", "below", "a sequence diagram of one write, in slow motion"),
         DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
+        DiagramKind(
+            "clients", "", "below", "acknowledged, refused and lost writes by node, over time"
+        ),
         DiagramKind("answers", "", "below", "acknowledged, refused and lost answers, and outages"),
         DiagramKind("agenda", "", "below", "the parts of the talk, with the current part marked"),
         DiagramKind(

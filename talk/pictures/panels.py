@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from talk.pictures.answers import paint_workload_totals
 from talk.pictures.nodes import has_master
 from talk.pictures.tiles import paint_centred
 from tui.draw.cluster_drawing import Arrow
@@ -14,6 +15,7 @@ from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
+from tui.screens.panels.clients import paint_clients_panel
 from tui.screens.panels.cluster_picture import (
     diagram_legend,
     paint_border,
@@ -133,4 +135,16 @@ def paint_recovery_timeline(scene: Scene, width: int, height: int) -> Frame:
         paint_incident_panel(frame, scene, strip, incident, tab=None)
     inner = paint_panel(frame, box, "Stages", subtitle="on one time axis")
     paint_chart(frame, scene, inner, incident, stages)
+    return frame
+
+
+def paint_clients(scene: Scene, width: int, height: int) -> Frame:
+    """Draw the Clients panel, or only the totals for a recording that has no writes by node."""
+    if not scene.view.clients.lanes:
+        return paint_workload_totals(scene, width, height)
+    frame = Frame(width, height)
+    lanes = len(scene.view.clients.lanes)
+    lane_rows = 2 if height >= 2 * lanes + 3 else 1
+    rows = min(height, lane_rows * lanes + 3)
+    paint_clients_panel(frame, scene, Box(0, (height - rows) // 2, width, rows))
     return frame

@@ -64,6 +64,8 @@ def describe_audit(clients: ClientsView, audit: WritesAudited) -> Phrase | None:
     """Return the log line for an audit, or None if the audit found nothing new."""
     if audit.sampled:
         return None  # `WorkloadCounted` has the line for the built-in workload.
+    if not audit.checked:
+        return None
     if clients.audit is not None and _result(clients.audit) == _result(audit):
         return None
     if findings := audit_findings(audit):

@@ -12,6 +12,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
+from cluster.analysis.history import OperationOutcome
+from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import (
     MS,
     SECOND,
@@ -21,10 +23,20 @@ from cluster.facts import (
     RoomCounted,
     WorkloadCounted,
 )
-from cluster.messages import GetRequest, PutRequest, RoomRequest, RoomResponse
+from cluster.inputs import Request
+from cluster.messages import (
+    GetRequest,
+    PutRequest,
+    Refusal,
+    RoomRequest,
+    RoomResponse,
+    WriteResponse,
+)
 from cluster.rooms import quiz as short
+from cluster.sim.clients.base import NoResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import World
+from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
 from cluster.values.versions import Context
 
@@ -74,6 +86,9 @@ class QuizClients(KeyClients):
         self._rng = world.random.stream("players")
         self._ledger = [ExpectedAnswer() for _ in range(KEYS_MAX)]
         self._turn = 0
+        self._write_attempts = WriteAttempts()
+        self._skipped: tuple[str, ...] = ()
+        """The nodes that refused the connection when the latest node was chosen."""
         self.acknowledged = self.maybe = self.failed = 0
         self._attempts = self._successes = 0
         self.audited, self._unreadable = 0, -1
@@ -162,7 +177,31 @@ class QuizClients(KeyClients):
         """Choose a random node, or the next one that accepts connections, as the real client does."""
         first = self.names.index(super().choose_node(rng))
         in_order = *self.names[first:], *self.names[:first]
-        return next(filter(self.nodes.takes, in_order), in_order[0])
+        chosen = next(filter(self.nodes.takes, in_order), in_order[0])
+        self._skipped = in_order[: in_order.index(chosen)]
+        return chosen
+
+    def send_attempt(
+        self,
+        node: str,
+        operation: KeyOperation,
+        request: Request,
+        on_done: Callable[[Response | NoResponse], None],
+    ) -> None:
+        """Send a request to one node, and count the outcome for that node if it is a write."""
+        began = self.now
+
+        def count(name: str, outcome: OperationOutcome) -> None:
+            if operation.is_mutation:
+                self._write_attempts.record(NodeId(name), operation.key, outcome, began, self.now)
+
+        def on_result(result: Response | NoResponse) -> None:
+            count(node, _write_outcome(result))
+            on_done(result)
+
+        for name in self._skipped:
+            count(name, "failed")
+        super().send_attempt(node, operation, request, on_result)
 
     def retry_delay_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
         """Return how many microseconds to wait before retrying a request. The client waits only if
@@ -172,6 +211,7 @@ class QuizClients(KeyClients):
 
     def _emit_workload_totals(self) -> None:
         self._world.after(COUNT_US, self._emit_workload_totals)
+        self._world.emit(self._write_attempts.take_report(self.now, self.names))
         self._world.emit(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
@@ -206,16 +246,23 @@ class QuizClients(KeyClients):
         self._audits += 1
         chosen = indexes[: AUDIT_MAX + self._audits % 2]
         remaining = len(chosen)
-        missing = 0
+        lost: list[str] = []
+        unreadable: list[str] = []
 
         def on_done(op: KeyOperation) -> None:
-            nonlocal remaining, missing
+            nonlocal remaining
             remaining -= 1
             entry = self._ledger[op.client]
             acceptable = {entry.acknowledged, *entry.possible}
-            missing += op.outcome == "ok" and not acceptable & set(op.read_values)
+            if op.outcome != "ok":
+                unreadable.append(op.key)
+            elif not acceptable & set(op.read_values):
+                lost.append(op.key)
             if not remaining and self._is_stable():
-                self.audited, self._unreadable = len(chosen), missing
+                self.audited, self._unreadable = len(chosen), len(lost)
+                self._world.emit(
+                    self._write_attempts.audit_report(len(chosen), lost=lost, unreadable=unreadable)
+                )
                 self.audits += 1
 
         for index in chosen:
@@ -315,6 +362,14 @@ class QuizClients(KeyClients):
 
         self._world.after(2 * CLIENT_TIMEOUT_US, lambda: respond_once(None))
         self._world.ask(name, request, respond_once)
+
+
+def _write_outcome(result: Response | NoResponse) -> OperationOutcome:
+    if isinstance(result, WriteResponse) and result.outcome == "ok":
+        return "ok"
+    if isinstance(result, Refusal) or result == NoResponse("refused"):
+        return "failed"
+    return "maybe"
 
 
 def _key_name(index: int) -> str:

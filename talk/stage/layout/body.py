@@ -189,7 +189,8 @@ def _paint_stacked(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) 
     spare_rows = rows - _preferred_diagram_rows(diagram, rows)
     below = 1 if results and spare_rows >= 1 else 0
     above = 1 if text and spare_rows - below >= 1 else 0
-    rows = max(0, min(rows - above - below, ROWS_MAX.get(diagram.kind, rows)))
+    rows_max = rows if "with" in diagram.options else ROWS_MAX.get(diagram.kind, rows)
+    rows = max(0, min(rows - above - below, rows_max))
     spare_rows = box.height - len(text) - above - rows - below - len(results)
     y = draw_lines(frame, text, box.x, box.y + max(0, spare_rows) // 2, box.bottom) + above
     _paint_diagram(frame, stage, diagram, Box(box.x, y, box.width, rows))

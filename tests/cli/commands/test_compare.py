@@ -57,8 +57,8 @@ def test_table_has_an_availability_strip_and_a_verdict_per_architecture() -> Non
     rows = [line.split() for line in lines if line.startswith(("  single", "  masterless"))]
     # The table lists the architectures in historical order, so `single` precedes `masterless`.
     assert [row[0] for row in rows] == ["single", "masterless"] * 2
-    assert "×××" in rows[0][1]
-    assert "×" not in rows[1][1]
+    assert "▁▁▁" in rows[0][1]
+    assert "▁" not in rows[1][1]
     assert " ".join(rows[2][1:]).startswith("Served no requests for ")
 
 
@@ -178,8 +178,8 @@ def test_table_fits_the_given_width(width: int) -> None:
 def test_strip_shows_a_single_failure_among_many_successes() -> None:
     found = compare_architectures("kill-master", 2, ("single",)).rows[0]
     drawn = availability_chart(found.outcome_timeline, 18_000_000, 18)
-    assert drawn[0] == drawn[-1] == "█"
-    assert "×" in drawn
+    assert drawn[0] == drawn[-1] == "▆"
+    assert "▁" in drawn
 
 
 @pytest.mark.slow

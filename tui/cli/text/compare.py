@@ -28,13 +28,16 @@ from cluster.experiments.pairs.model import (
     ExperimentRecord,
     Metric,
 )
+from tui.draw.axis import TimeAxis
+from tui.draw.outcome_strip import outcome_symbol, strip_of_buckets
 from tui.view.format import number
 
 CHART_WIDTH_RANGE: Final = (16, 72)
 """Minimum and maximum width of an availability chart, in columns."""
-LEVELS: Final = "▁▂▃▄▅▆▇█"
+LEVELS: Final = "▂▃▄▅▆"
 """Bar characters for the fraction of requests that succeeded, from almost none to all."""
-ALL_FAILED: Final = "×"
+LOST_WRITES: Final = outcome_symbol("lost", "block")[0]
+ALL_FAILED: Final = outcome_symbol("failed", "block")[0]
 """Symbol for an interval in which every request failed."""
 NO_REQUESTS: Final = "·"
 INDENT: Final = 2
@@ -54,7 +57,8 @@ acknowledged writes, stale reads, time with two masters, fraction of replicas mo
 contended keys were linearizable.
 """
 LEGEND: Final = (
-    f"{LEVELS[-1]} all succeeded  {LEVELS[3]} half  {ALL_FAILED} none  in fault: success rate during the "
+    f"{LEVELS[-1]} all succeeded  {LEVELS[1]} half  {ALL_FAILED} none  {LOST_WRITES} lost writes  "
+    "in fault: success rate during the "
     "fault  lost: lost/acknowledged writes  register: whether contended keys were linearizable"
 )
 
@@ -75,7 +79,9 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
     table += [
         (
             row.architecture,
-            availability_chart(row.outcome_timeline, comparison.lasting_us, cells),
+            availability_chart(
+                row.outcome_timeline, comparison.lasting_us, cells, row.measures.lost_buckets
+            ),
             _format_row(figures, columns, beside_chart=beside),
         )
         for row, figures in zip(comparison.rows, rows, strict=True)
@@ -136,24 +142,16 @@ def format_success_rate(bucket: OutcomeCounts) -> str:
     return "-" if bucket.success_rate is None else format_percent(bucket.success_rate)
 
 
-def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, width: int) -> str:
+def availability_chart(
+    buckets: tuple[OutcomeCounts, ...],
+    duration_us: int,
+    width: int,
+    lost_buckets: tuple[int, ...] = (),
+) -> str:
     """Return a bar chart of availability over time, with one character per equal interval."""
-    tried, ok = [0] * width, [0] * width
-    for bucket in buckets:
-        cell = min(max(bucket.began * width // duration_us, 0), width - 1)
-        tried[cell] += bucket.attempted_count
-        ok[cell] += bucket.ok
-    return "".join(map(_availability_glyph, tried, ok))
-
-
-def _availability_glyph(attempted: int, ok: int) -> str:
-    if not attempted:
-        return NO_REQUESTS
-    if not ok:
-        return ALL_FAILED
-    # Reserve the full block for 100%, so that even a single failure is visible.
-    level = min(ok * len(LEVELS) // attempted, len(LEVELS) - 2)
-    return LEVELS[-1 if ok == attempted else level]
+    axis = TimeAxis(0, width, 0, duration_us)
+    strip = strip_of_buckets(axis, buckets, bucket_us=0, lost_buckets=lost_buckets)
+    return "".join(strip.bar(column, 1, "block")[0] or NO_REQUESTS for column in range(width))
 
 
 def _format_time_axis(comparison: Comparison, width: int) -> str:

@@ -23,8 +23,15 @@ from cluster.experiments.compare.results import (
 )
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, NextColumn, StyledSpan, StyledText
+from tui.draw.outcome_strip import (
+    FaultMarker,
+    Outcome,
+    fault_symbol,
+    outcome_legend,
+    paint_fault_markers,
+    strip_of_buckets,
+)
 from tui.draw.panel import Box, TextVariants, first_fitting, fit, paint_badge, paint_panel
-from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
@@ -53,6 +60,12 @@ ABOUT: Final = {
     "split-2-3": "the network splits into 2 and 3 nodes",
     "grow-5-to-6": "a sixth node joins",
     "churn": "nodes fail, pause, join and leave",
+}
+_STRIP_LEGEND: Final[dict[Outcome, str]] = {
+    "succeeded": "all succeeded",
+    "some failed": "some failed",
+    "failed": "all failed",
+    "lost": "lost writes",
 }
 _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
 _VERDICT_MIN_WIDTH: Final = 70
@@ -256,11 +269,7 @@ def _paint_availability(
         status, role = (f"{bar} {state.finished_row_count} of {_COUNT} done",), "warn"
     elif state.error:
         status, role = (fit(state.error, max(1, box.width - 24)),), "bad"
-    legend: list[StyledText] = [
-        [(glyphs.spark[6], "band"), (" all succeeded", "muted")],
-        [(glyphs.spark[3], "warn"), (" some failed", "muted")],
-        [(glyphs.dead, "bad"), (" all failed", "muted")],
-    ]
+    legend = outcome_legend(_STRIP_LEGEND, scene.glyphs)
     subtitle = first_fitting((comparison.about,) if box.x else (), box.width - 66)
     inner = paint_panel(
         frame, box, "Availability", subtitle=subtitle or "share of operations that succeeded",
@@ -272,16 +281,20 @@ def _paint_availability(
         : max(0, inner.height - len(names) - 2)
     ]
     step = max(1, (inner.height - 2 - len(captions)) // max(1, len(names)))
-    _paint_fault_markers(frame, scene, axis, inner.y, comparison, labelled=not captions)
+    markers = [
+        FaultMarker(mark.at_us, mark.harm, () if captions else (mark.text,))
+        for mark in comparison.marks
+    ]
+    paint_fault_markers(frame, axis, inner.y, markers, scene.glyphs)
     results = {row.architecture: row for row in comparison.rows}
     y = inner.y + 1
     for index, name in enumerate(names[: max(0, inner.height - 1)]):
         result, middle = results.get(name), y + step // 2
         frame.text(inner.x, middle, name, "title" if result else "muted", bold=result is not None)
         if result is not None:
-            _paint_availability_row(
-                frame, scene, plot._replace(y=y, height=step), result, comparison
-            )
+            lost = result.measures.lost_buckets
+            strip = strip_of_buckets(axis, result.outcome_timeline, comparison.bucket_us, lost)
+            strip.paint(frame, y, step, scene.glyphs)
         elif state.playing != comparison.schedule:
             frame.text(plot.x, middle, "not run", "muted")
         elif index == len(results):
@@ -291,22 +304,6 @@ def _paint_availability(
         _paint_time_axis(frame, scene, axis, y)
     for row, caption in enumerate(captions, inner.bottom - len(captions)):
         frame.write_spans(inner.x, row, caption)
-
-
-def _fault_event_symbol(scene: Scene, *, is_failure: bool) -> StyledSpan:
-    down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
-    return (down, "bad") if is_failure else (up, "good")
-
-
-def _paint_fault_markers(
-    frame: Frame, scene: Scene, axis: TimeAxis, y: int, comparison: Comparison, *, labelled: bool
-) -> None:
-    starts = [axis.x + axis.column(mark.at_us) for mark in comparison.marks]
-    ends = [*starts, axis.x + axis.width + 1][1:]
-    for mark, x, end in zip(comparison.marks, starts, ends, strict=True):
-        frame.text(x, y, *_fault_event_symbol(scene, is_failure=mark.harm), bold=True)
-        if labelled:
-            frame.text(x + 2, y, first_fitting((mark.text,), end - x - 3), "muted")
 
 
 def _fault_event_lines(scene: Scene, comparison: Comparison, width: int) -> list[StyledText]:
@@ -322,30 +319,9 @@ def _fault_event_lines(scene: Scene, comparison: Comparison, width: int) -> list
             used = -3
         else:
             rows[-1].append(("   ", ""))
-        rows[-1] += [_fault_event_symbol(scene, is_failure=mark.harm), (text, "")]
+        rows[-1] += [fault_symbol(scene.glyphs, is_failure=mark.harm), (text, "")]
         used += 4 + len(text)
     return rows
-
-
-def _paint_availability_row(
-    frame: Frame, scene: Scene, box: Box, result: ArchitectureResult, comparison: Comparison
-) -> None:
-    tried, succeeded = [0] * box.width, [0] * box.width
-    for bucket in result.outcome_timeline if box.width else ():
-        start = min(box.width - 1, bucket.began * box.width // comparison.lasting_us)
-        end = (bucket.began + comparison.bucket_us) * box.width // comparison.lasting_us
-        for column in range(start, min(box.width, max(start + 1, end))):
-            tried[column] += bucket.attempted_count
-            succeeded[column] += bucket.ok
-    # A full strip is lower than its box, which leaves a gap below the strip above it.
-    full = 1 - min(1, box.height / 4) / box.height
-    for x, (total, ok) in enumerate(zip(tried, succeeded, strict=True), box.x):
-        if ok:
-            share = full if ok == total else min(full * ok / total, full - 0.125 / box.height)
-            for up, char in enumerate(vertical_bar_glyphs(share, box.height, scene.glyphs), 1):
-                frame.text(x, box.bottom - up, char, "band" if ok == total else "warn")
-        elif total:
-            frame.text(x, box.bottom - 1, SETS[scene.glyphs].dead, "bad")
 
 
 def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None:

@@ -4,7 +4,7 @@
 │               │╭ Messages ───╮     module, and chooses what to show for the box that it gets.
 │               │╭ Ownership ──╮     Events appears from about 120x36, and Ownership from about
 ╰───────────────╯╭ Events ─────╮     200x55. Below 80x24, the ring and then the messages give way
-╭ Recovery ────────────────────╮     to the membership.
+╭ Recovery ────────────────────╮     to the membership. A user's workload adds the Clients panel.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
+from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_panel
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.panel import paint_recovery_panel
@@ -43,6 +44,7 @@ _MESSAGES_ROOMY_ROWS: Final = 14
 """Rows that the Messages panel needs to also show the client and the message rates."""
 _MESSAGES_LARGE_ROWS: Final = 23
 """Rows that the Messages panel needs to show each label above its arrow."""
+_CLIENTS_MIN_ROWS: Final = 4
 _EVENTS_ROWS: Final = 5
 _LINKS_MIN_ROWS: Final = 5
 _LINKS_WIDTH: Final = 50
@@ -62,6 +64,10 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
         body, recovery = body.split_bottom(5 if body.height >= 26 else 4)
         panels.append((paint_recovery_panel, recovery))
+    clients_rows = min(clients_panel_height(scene), body.height - _MEMBERSHIP_MIN_ROWS)
+    if scene.view.clients.source and clients_rows >= _CLIENTS_MIN_ROWS:
+        body, clients = body.split_bottom(clients_rows)
+        panels.append((paint_clients_panel, clients))
     if not is_diagram_worth_showing(scene):
         return panels + _arrange_without_ring_diagram(scene, body)
     # A cell is twice as high as wide, so a round ring needs two columns per row.

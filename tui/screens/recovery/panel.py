@@ -64,6 +64,7 @@ from tui.screens.recovery.sides import netsplit_summary_line
 from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
+from tui.status.state.client_writes import write_findings
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import has_suspect_state
 from tui.status.text.incident_summary import missing_data_text, outage_and_recovery_us
@@ -109,6 +110,8 @@ def paint_incident_panel(
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
     if incident is None and not running and (due or required_action_texts(scene.view, scene.now)):
         status = []
+    if role == "good" and write_findings(scene.view):
+        status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
     inner = paint_panel(
         frame,
         box,

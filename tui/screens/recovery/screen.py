@@ -1,7 +1,8 @@
 """The Recovery tab: the open incident, or else the latest one, stage by stage.
 
 The panels show the strip of stages with all forecasts, the chart, an explanation of the current stage, the
-measured claims and the other incidents. A wide terminal adds the cluster picture, or in a split the ring of each side.
+clients' writes, the measured claims and the other incidents.
+A wide terminal adds the cluster picture, or in a split the ring of each side.
 A small terminal shows the chart and one panel with the rest, in order of importance.
 """
 
@@ -10,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from tui.draw.frame import Frame, ScreenLink, StyledSpan
+from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
@@ -23,6 +24,7 @@ from tui.screens.panels.claims import (
     GuaranteeResult,
     check_guarantees,
 )
+from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
     current_stage_index,
@@ -53,6 +55,10 @@ PICTURE_BODY_ROWS: Final = 40
 """Size of the body from which the cluster picture is added."""
 COST_ROWS: Final = 4
 """Rows that the chart usually has under the stages."""
+_BELOW_CHART_ROWS: Final = 7
+_CLIENTS_MIN_ROWS: Final = 4
+_NEXT_MIN_ROWS: Final = 4
+_CHECKS_MIN_ROWS: Final = 4
 CLAIMS_WIDTH: Final = 58
 _MEASURED_ROWS: Final = 10
 """Rows that the measured stages keep before the chart is shown."""
@@ -63,6 +69,12 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     paint_chrome(frame, scene, "recovery")
     body, incident = body_box(width, height), displayed_incident(scene)
     stages = incident_stages(scene, incident)
+    is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
+    clients_rows = clients_panel_height(scene)
+    if full_width_rows := _full_width_clients_rows(body, stages, clients_rows):
+        body, clients = body.split_bottom(full_width_rows)
+        paint_clients_panel(frame, scene, clients)
+        clients_rows = 0
     if (recovery := find_recovery(scene, incident, recent_only=False)) is not None:
         strip, rest = body.split_top(5)
         paint_incident_panel(frame, scene, strip, incident, tab=None)
@@ -79,7 +91,6 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
     paint_incident_panel(frame, scene, strip, incident_unless_superseded(scene, incident), tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
-    is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
     if is_large and netsplit_sides_with_rings(scene):
         top, rings = rest.split_top(chart_rows)
         chart, right = top.split_left(top.width - 70)
@@ -97,10 +108,21 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         chart, text = left.split_top(chart_rows + (step - 1) * len(stages))
     else:
         step = max(1, min(3, 1 + (rest.height - chart_rows - 10) // len(stages)))
-        chart, lower = rest.split_top(min(chart_rows + (step - 1) * len(stages), rest.height - 7))
+        clients_rows = _fit_clients(clients_rows, rest.height - _CHECKS_MIN_ROWS - 3 - len(stages))
+        chart_rows_max = rest.height - max(_BELOW_CHART_ROWS, clients_rows + _CHECKS_MIN_ROWS)
+        chart, lower = rest.split_top(min(chart_rows + (step - 1) * len(stages), chart_rows_max))
         text, measured = lower.split_left(lower.width - min(CLAIMS_WIDTH, lower.width // 2 + 6))
+        clients, measured = measured.split_top(clients_rows)
+        paint_clients_panel(frame, scene, clients)
     _paint_chart_panel(frame, scene, chart, incident, stages)
     _paint_guarantee_checks(frame, scene, measured)
+    _paint_text_panels(frame, scene, text, incident, stages)
+    return frame
+
+
+def _paint_text_panels(
+    frame: Frame, scene: Scene, text: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
     title, lines = netsplit_title_and_lines(scene, incident)
     if lines:
         rows = len(lines) + 2
@@ -112,7 +134,19 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_incidents(frame, scene, paint_panel(frame, history, "Other incidents"), others)
     if text.height:
         _paint_explanation(frame, scene, text, incident, stages)
-    return frame
+
+
+def _full_width_clients_rows(body: Box, stages: list[IncidentStage], wanted: int) -> int:
+    """Return the height of a Clients panel below all other panels, or 0 if they need the rows."""
+    chart_rows = 3 + len(stages)
+    if body.width < FULL_WIDTH or body.height < FULL_BODY_ROWS:
+        return _fit_clients(wanted, body.height - chart_rows - _NEXT_MIN_ROWS)
+    others = max(FULL_BODY_ROWS, 6 + chart_rows + COST_ROWS + _BELOW_CHART_ROWS)
+    return wanted if body.height - others >= wanted else 0
+
+
+def _fit_clients(wanted: int, spare: int) -> int:
+    return min(wanted, spare) if spare >= _CLIENTS_MIN_ROWS else 0
 
 
 def _paint_compact_layout(
@@ -127,13 +161,15 @@ def _paint_compact_layout(
     waits = _describe_stage_blockers(scene, incident, stages, body.width - 4)
     if split := netsplit_summary_line(scene, incident, body.width - 4):
         waits = [(split, ""), *waits[-1:]]
+    if scene.view.clients.lanes:  # The Clients panel takes the rows of these notes.
+        spare = body.height - (3 + len(stages)) - (2 + max(1, len(due)))
+        waits = waits[: max(1 if split else 0, spare)]
     needed = 2 + max(1, len(due)) + len(waits)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
     _paint_chart_panel(frame, scene, chart, incident, stages)
-    glyphs = SETS[scene.glyphs]
     measured = sorted(check_guarantees(scene), key=_failures_first)
-    legend = [[claim.symbol_and_colour(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
+    legend = _checks_legend(scene, measured)
     inner = paint_panel(frame, rest, "Next", legend=legend)
     if not inner.width or not inner.height:
         return
@@ -274,9 +310,13 @@ def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
         )
     violated = sum(claim.mark == "no" for claim in measured)
     status = [f"{violated} failing"] if violated else []
-    inner = paint_panel(frame, box, "Checks", subtitle="measured", status=status, status_role="bad")
-    if len(measured) > inner.height:
+    rows = max(0, box.height - 2)
+    if len(measured) > rows:
         measured.sort(key=_failures_first)
+    legend = _checks_legend(scene, measured[rows:])
+    inner = paint_panel(
+        frame, box, "Checks", subtitle="measured", status=status, status_role="bad", legend=legend
+    )
     if not measured:
         _paint_lines(frame, inner, [(fit("Nothing has been measured yet.", inner.width), "faint")])
     for y, claim in enumerate(measured[: inner.height], start=inner.y):
@@ -288,6 +328,11 @@ def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text_right(inner.right, y, claim.figure, figure_role)
         else:
             frame.text(x, y, fit(claim.brief, inner.right - x), figure_role)
+
+
+def _checks_legend(scene: Scene, checks: list[GuaranteeResult]) -> list[StyledText]:
+    glyphs = SETS[scene.glyphs]
+    return [[check.symbol_and_colour(glyphs), (f" {check.brief}", "muted")] for check in checks]
 
 
 def _other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:

@@ -151,10 +151,10 @@ def test_strips_share_one_time_axis_with_the_fault_marks() -> None:
     failover = next(line for line in lines if line[2:].startswith("failover"))
     primary = next(line for line in lines if line[2:].startswith("primary"))
     # The outage of `primary` starts and ends with the fault.
-    first, last = primary.index("✕"), len(primary) - 1 - primary[::-1].index("✕")
+    first, last = primary.index("▁"), len(primary) - 1 - primary[::-1].index("▁")
     assert abs(top.index("▼") - first) <= 1
     assert abs(top.index("▲") - last) <= 1
-    assert failover.index("✕") == first
+    assert failover.index("▁") == first
     assert any("failover" in line and "212/1,302" in line for line in lines)
 
 

@@ -1,0 +1,75 @@
+"""Counts the quiz workload's write attempts by node, for the Clients panel."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from cluster.analysis.availability import AvailabilityTracker
+from cluster.analysis.history import ClientOperation, OperationOutcome
+from cluster.config import SECOND
+from cluster.facts import WritesAudited, WritesCounted
+from cluster.values.members import NodeId
+from cluster.values.writes import NodeWrites, WriteSpan, WriteState
+
+SPAN_GAP_US: Final = SECOND
+"""Writes that a node acknowledged within this time of each other are reported as one span."""
+
+
+class WriteAttempts:
+    """A write that a client retries counts once for each node that it was sent to."""
+
+    def __init__(self) -> None:
+        self._trackers: dict[NodeId, AvailabilityTracker] = {}
+        self._changing: set[NodeId] = set()
+        """The nodes that have had an attempt since the last report, or that have an outage."""
+        self._acknowledgements: dict[str, tuple[NodeId, int]] = {}
+        """The node and the time of each key's latest acknowledgement. The quiz reuses its keys."""
+
+    def record(
+        self, node: NodeId, key: str, outcome: OperationOutcome, began: int, ended: int
+    ) -> None:
+        if node not in self._trackers:
+            self._trackers[node] = AvailabilityTracker(began, buckets_max=1)
+        attempt = ClientOperation(0, 0, "write", key, invoked=began, ended=ended, outcome=outcome)
+        self._trackers[node].record_operation(attempt)
+        self._changing.add(node)
+        if outcome == "ok":
+            self._acknowledgements[key] = node, ended
+
+    def take_report(self, now: int, members: Iterable[str]) -> WritesCounted:
+        """Return the totals that have changed. The outage of a node that isn't a member has ended."""
+        changed = tuple(self._totals(node, now) for node in sorted(self._changing))
+        self._changing = {totals.node for totals in changed if totals.current_outage_us}
+        self._changing.intersection_update(members)
+        return WritesCounted(changed)
+
+    def _totals(self, node: NodeId, now: int) -> NodeWrites:
+        tracker = self._trackers[node]
+        return NodeWrites(
+            node,
+            acknowledged=tracker.total.ok,
+            refused=tracker.total.failed,
+            unknown=tracker.total.maybe,
+            longest_outage_us=tracker.longest_outage(now).duration_us,
+            current_outage_us=tracker.current_outage(now).duration_us,
+        )
+
+    def audit_report(
+        self, checked: int, *, lost: Sequence[str], unreadable: Sequence[str]
+    ) -> WritesAudited:
+        """Return the fact for an audit that found these keys lost or unreadable."""
+        spans = (*self._spans(lost, "lost"), *self._spans(unreadable, "unreadable"))
+        return WritesAudited(
+            checked, lost=len(lost), unreadable=len(unreadable), spans=spans, sampled=True
+        )
+
+    def _spans(self, keys: Sequence[str], state: WriteState) -> list[WriteSpan]:
+        known = self._acknowledgements.keys() & keys
+        spans: list[WriteSpan] = []
+        for node, at in sorted(self._acknowledgements[key] for key in known):
+            if spans and spans[-1].node == node and at - spans[-1].last_at <= SPAN_GAP_US:
+                spans[-1] = WriteSpan(node, spans[-1].first_at, at, spans[-1].count + 1, state)
+            else:
+                spans.append(WriteSpan(node, at, at, 1, state))
+        return spans

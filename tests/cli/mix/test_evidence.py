@@ -1,0 +1,70 @@
+"""Tests of the evidence for a failed check, and of the options that it repeats."""
+
+from __future__ import annotations
+
+import shlex
+from argparse import Namespace
+from pathlib import Path
+
+import pytest
+
+from cluster.lab.beam.logs import ERROR_LINES_MAX, read_errors, read_tail
+from cluster.lab.beam.options import BeamOptions
+from masterless import main
+from tui.cli.mix.evidence import InjectedFault, repeat_command
+from tui.cli.mix.plan import default_fault_steps, parse_fault_steps
+
+CRASH = "[error] GenServer :cart terminating\n** (KeyError) key :id not found\n    lib/cart.ex:7"
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        CRASH,
+        f"12:00:00.000 request_id=a {CRASH}",
+        "=CRASH REPORT==== 1-Jan-2026 ===\n  crasher:",
+        "** (Mix) Could not start application shop",
+        "[notice] Application shop exited: shutdown",
+    ],
+)
+def test_error_is_separated_from_other_output(error: str, tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    log.write_text(f"[info] up\n\x1b[31m{error}\n\x1b[0m[notice] Application a exited: :stopped\n")
+    assert read_errors(log) == [error]
+
+
+def test_errors_before_the_fault_are_omitted_and_long_errors_are_cut(tmp_path: Path) -> None:
+    log, earlier = tmp_path / "log", "[error] earlier\n"
+    log.write_text(earlier + CRASH + "\n    frame" * 100)
+    (error,) = read_errors(log, len(earlier))
+    assert error.startswith(CRASH)
+    assert len(error.splitlines()) == ERROR_LINES_MAX
+
+
+def test_logs_are_read_without_terminal_escapes(tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    log.write_bytes(b"a\x1b]2;title\ab\x1b[?25lc\x08\x1b\r\n")
+    assert read_tail(log) == ["abc"]
+
+
+def test_repeat_command_keeps_the_options_and_the_spacing_of_the_faults() -> None:
+    args = Namespace(project=Path("my shop"), inject=None, env=["A={port} b"], max_outage=0.0)
+    faults = [InjectedFault(40, "leave n3", {}), InjectedFault(42.5, "start-alone n3", {})]
+    command, *injections = repeat_command(args, faults).split(" --inject ")
+    expected = ["my shop", "--check", "--env", "A={port} b", "--max-outage", "0"]
+    assert shlex.split(command)[-len(expected) :] == expected
+    steps = parse_fault_steps([*map(shlex.split, injections)], BeamOptions(Path()))
+    assert [(step.at_s, step.alone) for step in steps] == [(5, False), (7.5, True)]
+
+
+@pytest.mark.parametrize("late_join", [False, True])
+def test_standard_series_has_a_late_join_only_on_request(late_join: bool) -> None:
+    steps = default_fault_steps(BeamOptions(Path()), late_join=late_join)
+    assert sum(step.alone for step in steps) == late_join
+
+
+@pytest.mark.parametrize("variable", ["NAME", "=1", "A={prot}", "PORT=80", "MASTERLESS_NODE=1"])
+def test_invalid_variable_is_rejected(variable: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main(["mix", "--env", variable])
+    assert "--env" in capsys.readouterr().err

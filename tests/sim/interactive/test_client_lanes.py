@@ -1,0 +1,62 @@
+"""Tests that the simulated workload reports its writes by node."""
+
+from __future__ import annotations
+
+from cluster.analysis.write_attempts import WriteAttempts
+from cluster.config import SECOND
+from cluster.facts import Fact
+from cluster.sim.interactive.commands import AdvanceTime, Setup
+from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
+from cluster.values.fault_actions import parse_fault
+from cluster.values.members import NodeId
+from cluster.values.writes import WriteSpan
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.recovery.screen import paint
+from tui.view.model import ClusterView
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+
+
+def advance(session: WatchSession, second: int) -> list[Fact]:
+    facts: list[Fact] = []
+    while True:
+        response = session.handle_command(AdvanceTime(START + second * SECOND, SECOND, 1))
+        facts += response.facts
+        if not response.behind:
+            return facts
+
+
+def test_only_the_lane_of_a_killed_node_has_its_outage() -> None:
+    session = WatchSession(Setup(1, 3))
+    facts = advance(session, 6)
+    facts += session.handle_command(parse_fault("kill n2")).facts
+    view = fold(ClusterView(), facts + advance(session, 9))
+    lanes = view.clients.lanes
+    assert view.load is not None
+    assert sum(lane.totals.acknowledged for lane in lanes.values()) == view.load.acknowledged
+    assert 2 * SECOND < lanes[N2].totals.current_outage_us <= 3 * SECOND
+    assert lanes[N1].totals.current_outage_us == 0
+    for size in ((80, 24), (100, 30), (120, 36), (200, 55)):
+        rows = map("".join, paint(Scene(view, view.at), *size).chars)
+        assert any("│ n2 " in row and "▆▁▁" in row for row in rows), size
+
+
+def test_lost_key_belongs_to_its_latest_acknowledgement() -> None:
+    attempts = WriteAttempts()
+    attempts.record(N1, "a", "ok", 0, 1)
+    attempts.record(N2, "a", "ok", 2, 3)
+    attempts.record(N1, "a", "maybe", 4, 5)
+    attempts.record(N2, "b", "ok", 6, 7)
+    attempts.record(N2, "c", "ok", 8, 9 * SECOND)
+    audit = attempts.audit_report(3, lost=["a", "b", "c"], unreadable=[])
+    assert audit.spans == (WriteSpan(N2, 3, 7, 2), WriteSpan(N2, 9 * SECOND, 9 * SECOND, 1))
+
+
+def test_outage_grows_until_the_node_leaves() -> None:
+    attempts = WriteAttempts()
+    attempts.record(N1, "a", "failed", 0, 1)
+    assert attempts.take_report(10, [N1]).nodes[0].longest_outage_us == 10
+    assert attempts.take_report(20, []).nodes[0].longest_outage_us == 20
+    assert not attempts.take_report(30, []).nodes

@@ -1,0 +1,223 @@
+"""The Clients panel: the outcomes of a workload's writes, in one lane for each node.
+
+╭ Clients ───────────────────────────────────────────────── ✕ 215 lost ─╮
+│            ▼ network split   ▲ healed    acknowledged   lost   outage │
+│ n1  ✕✕✕✕✕✕✕▁▁▁▁▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆▆            131     77    4.9 s │
+│ n3  ✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕✕▁▆▆▆▆▆▆▆▆            156    138    0.2 s │
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.facts import WritesAudited
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.writes import WriteSpan
+from tui.draw.axis import TimeAxis
+from tui.draw.frame import ColourRole, Frame, StyledSpan, StyledText
+from tui.draw.outcome_strip import (
+    FaultMarker,
+    Outcome,
+    OutcomeStrip,
+    outcome_legend,
+    paint_fault_markers,
+)
+from tui.draw.panel import Box, TextVariants, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.ring_state import node_labels
+from tui.status.state.assessment import assess
+from tui.status.state.client_writes import failed_write_counts
+from tui.status.state.losses import write_audit_ran_before_recovery
+from tui.view.clients import PERIODS_MAX, ClientLane
+from tui.view.format import duration, short_number
+from tui.view.model import ClusterView
+from tui.view.text_width import text_width
+
+LANES_MAX: Final = 6
+"""Number of lanes for which a screen makes room. Further nodes share the last lane."""
+SPAN_MIN_US: Final = 20 * SECOND
+SPAN_US: Final = 60 * SECOND
+SPAN_MAX_US: Final = 600 * SECOND
+"""The time axis grows from `SPAN_US` to this length to keep lost writes in view."""
+OUTAGE_MIN_US: Final = SECOND // 5
+"""A shorter wait for an acknowledgement is latency, and not an outage."""
+_LABEL_WIDTH: Final = 12
+_STRIP_MIN_WIDTH: Final = 30
+_COLUMNS: Final = {"acknowledged": 14, "lost": 7, "outage": 9}
+"""The width of each column. A narrow panel omits the first ones."""
+_LEGEND: Final[dict[Outcome, tuple[str, str]]] = {
+    "succeeded": ("acknowledged", "acknowledged"),
+    "failed": ("refused or timed out", "refused"),
+    "lost": ("acknowledged, and later lost", "later lost"),
+    "missing": ("missing on some nodes", "missing"),
+    "unreadable": ("unreadable", "unreadable"),
+}
+
+
+class _Row(NamedTuple):
+    label: str
+    lanes: list[ClientLane]
+    spans: list[WriteSpan]
+
+
+def clients_panel_height(scene: Scene) -> int:
+    """Return the number of rows that the panel needs, or 0 if no workload runs."""
+    lanes = len(scene.view.clients.lanes)
+    return min(lanes, LANES_MAX) + 3 if lanes else 0
+
+
+def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    clients, audit = scene.view.clients, _displayed_audit(scene.view)
+    began, span_us = _time_range(scene.view, audit)
+    status, role = _status(scene, audit)
+    subtitle = "write attempts by node"
+    if clients.source:
+        subtitle = f"writes through each node, from {clients.source}"
+    legend = _legend(scene, audit, span_us, box.width)
+    inner = paint_panel(
+        frame, box, "Clients", subtitle=subtitle, status=status, status_role=role, legend=legend
+    )
+    header, body = inner.split_top(1)
+    if not clients.lanes or not body.height:
+        return
+    rows = _rows(scene.view, audit, body.height)
+    _, plot = body.split_left(max(text_width(row.label) for row in rows) + 2)
+    columns = dict(_COLUMNS)
+    while columns and plot.width - sum(columns.values()) < _STRIP_MIN_WIDTH:
+        del columns[next(iter(columns))]
+    axis = TimeAxis(plot.x, plot.width - sum(columns.values()), began, span_us)
+    if axis.width < _LABEL_WIDTH:
+        return
+    paint_fault_markers(frame, axis, header.y, _fault_markers(scene.view, began), scene.glyphs)
+    _paint_figures(frame, header, columns, {heading: (heading, "muted") for heading in columns})
+    row_height = min(3, body.height // len(rows))
+    for row in rows:
+        lane, body = body.split_top(row_height)
+        frame.text(lane.x, lane.bottom - 1, row.label, "title", bold=True)
+        _strip(row, axis).paint(frame, lane.y, row_height, scene.glyphs)
+        _paint_figures(frame, lane, columns, _figures(row, audit))
+
+
+def _displayed_audit(view: ClusterView) -> WritesAudited:
+    """Return the latest audit. A write that hinted handoff might still deliver isn't lost yet."""
+    audit = view.clients.audit or WritesAudited(0)
+    if audit.sampled and audit.lost and write_audit_ran_before_recovery(view):
+        spans = tuple(replace(span, state="unreadable") for span in audit.spans)
+        return replace(audit, lost=0, unreadable=audit.unreadable + audit.lost, spans=spans)
+    return audit
+
+
+def _time_range(view: ClusterView, audit: WritesAudited) -> tuple[int, int]:
+    """Return the start and the length of the time axis."""
+    end = view.clients.counted_at
+    began = end - SPAN_US
+    for span in audit.spans:
+        if span.last_at > end - SPAN_MAX_US:
+            began = max(end - SPAN_MAX_US, min(began, span.first_at))
+    histories = [lane.periods for lane in view.clients.lanes.values() if lane.periods]
+    first_write = min((periods[0].began for periods in histories), default=end)
+    forgotten_until = [periods[0].began for periods in histories if len(periods) == PERIODS_MAX]
+    began = max(began, first_write, *forgotten_until)
+    return began, max(SPAN_MIN_US, end - began)
+
+
+def _status(scene: Scene, audit: WritesAudited) -> tuple[TextVariants, ColourRole]:
+    """Return the result of the audit. It is green only if no fault has followed the audit."""
+    view, glyphs = scene.view, SETS[scene.glyphs]
+    if counts := failed_write_counts(audit):
+        parts = [f"{count:,} {state}" for state, count in counts.items()]
+        variants = [f"{glyphs.no} {', '.join(parts)}", f"{glyphs.no} {parts[0]}"]
+        return variants, "bad" if audit.lost or audit.missing else "warn"
+    assessment = assess(view, scene.now)
+    if assessment.has_lost_data:
+        return [f"{glyphs.no} data was lost"], "bad"
+    if assessment.unreachable:
+        return ["some data is unreachable"], "warn"
+    if not view.clients.reads_back:
+        return ["not read back: the workload has no read/1", "not read back"], "warn"
+    if not audit.checked:
+        return ["not read back yet"], "muted"
+    if any(mark.at > view.clients.audited_at for mark in view.marks):
+        return ["not read back since the fault", "not read back yet"], "muted"
+    return [f"{glyphs.yes} {audit.checked:,} read back"], "good"
+
+
+def _legend(scene: Scene, audit: WritesAudited, span_us: int, width: int) -> list[StyledText]:
+    outcomes: list[Outcome] = ["succeeded", "failed", "lost", *failed_write_counts(audit)]
+    axis_note = f"{span_us // SECOND} s shown"
+    labels: dict[Outcome, str] = {outcome: _LEGEND[outcome][0] for outcome in outcomes}
+    if sum(len(label) + 4 for label in (*labels.values(), axis_note)) >= width:
+        labels = {outcome: _LEGEND[outcome][1] for outcome in outcomes}
+    return [*outcome_legend(labels, scene.glyphs), [(axis_note, "faint")]]
+
+
+def _fault_markers(view: ClusterView, since: int) -> list[FaultMarker]:
+    markers: list[FaultMarker] = []
+    for mark in view.marks:
+        if mark.kind in ("fault", "heal") and mark.at >= since:
+            without_hosts = " ".join(word.partition("@")[0] for word in mark.label.split())
+            markers.append(FaultMarker(mark.at, mark.kind == "fault", (without_hosts,)))
+    return markers
+
+
+def _rows(view: ClusterView, audit: WritesAudited, rows_max: int) -> list[_Row]:
+    """Return a row for each node. If they don't fit, the least affected nodes share the last row."""
+    lanes = view.clients.lanes
+    names = sorted(map(NodeId, lanes), key=natural_sort_key)
+    labels = node_labels(tuple(NodeId(name.partition("@")[0]) for name in names), _LABEL_WIDTH)
+    affected = {span.node for span in audit.spans}
+
+    def harm(name: NodeId) -> tuple[bool, int]:
+        return name in affected, lanes[name].totals.longest_outage_us // OUTAGE_MIN_US
+
+    def row(label: str, nodes: set[NodeId]) -> _Row:
+        spans = [span for span in audit.spans if span.node in nodes]
+        return _Row(label, [lanes[node] for node in sorted(nodes)], spans)
+
+    sharing: set[NodeId] = set()
+    if len(names) > rows_max:
+        sharing = set(sorted(names, key=harm, reverse=True)[rows_max - 1 :])
+    rows = [row(labels[name.partition("@")[0]], {name}) for name in names if name not in sharing]
+    if sharing:
+        rows.append(row(f"{len(sharing)} nodes", sharing))
+    return rows
+
+
+def _strip(row: _Row, axis: TimeAxis) -> OutcomeStrip:
+    strip = OutcomeStrip(axis)
+    for lane in row.lanes:
+        for period in lane.periods:
+            attempted = max(1, period.acknowledged + period.failed)
+            strip.add_requests(
+                period.began, period.ended, attempted=attempted, succeeded=period.acknowledged
+            )
+    for span in row.spans:
+        strip.mark_writes(span.first_at, span.last_at, span.state)
+    return strip
+
+
+def _figures(row: _Row, audit: WritesAudited) -> dict[str, StyledSpan]:
+    acknowledged = sum(lane.totals.acknowledged for lane in row.lanes)
+    lost = sum(span.count for span in row.spans if span.state == "lost")
+    outage_us = max(lane.totals.longest_outage_us for lane in row.lanes)
+    figures: dict[str, StyledSpan] = dict.fromkeys(_COLUMNS, ("–", "faint"))
+    figures["acknowledged"] = f"{acknowledged:,}", ""
+    if audit.checked:
+        figures["lost"] = short_number(lost), "bad" if lost else "muted"
+    if outage_us >= OUTAGE_MIN_US:
+        figures["outage"] = duration(outage_us), "warn"
+    return figures
+
+
+def _paint_figures(
+    frame: Frame, box: Box, columns: dict[str, int], figures: dict[str, StyledSpan]
+) -> None:
+    right = box.right
+    for heading, width in reversed(columns.items()):
+        text, role = figures[heading]
+        frame.text_right(right, box.bottom - 1, text, role, bold=role == "bad")
+        right -= width
