@@ -161,8 +161,7 @@ def appearance_from_args(
     chosen = settings().choices
     theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
     motion = "reduced" if args.reduced_motion else chosen.get("motion")
-    # Textual writes to standard error.
-    if query_terminal and glyphs is None and not supports_unicode(sys.__stderr__):
+    if query_terminal and glyphs is None and not supports_unicode(sys.__stdout__):
         glyphs = "ascii"
     if (
         query_terminal
