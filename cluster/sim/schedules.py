@@ -317,7 +317,7 @@ def generate_faults(options: SimOptions) -> tuple[TimedFault, ...]:
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:
-        # The voters can't change, and a follower finds a corrupt record only when it reads it.
+        # The voters can't change, and a run can end before the next scrub finds a corrupt record.
         episodes = [e for e in episodes if e.kind not in ("join", "leave", "forget", "rot")]
     episodes.sort(key=lambda e: (e.at, e.kind, e.subject))
     numbered = [replace(e, number=i) for i, e in enumerate(episodes[:EPISODES_MAX], 1)]

@@ -519,7 +519,9 @@ class AntiEntropy:
                 differing.append((partition, self._trees.leaf_hashes(partition) if fits else ()))
         shared = len(self._shared_partitions_by_peer().get(sender, ()))
         if shared and not differing and not unready and len(roots.roots) == shared:
-            self._due[sender] = self._out.now + self._round_interval(sender)
+            # Only a round that this node starts compares its misplaced copies.
+            if not self._misplaced.partitions_to_compare_with(sender):
+                self._due[sender] = self._out.now + self._round_interval(sender)
             self._record_comparison(TreeComparison(sender, self._out.now, shared), shared, None)
         self._respond_when_durable(sender, TreeLeaves(roots.number, "", unready, tuple(differing)))
 
