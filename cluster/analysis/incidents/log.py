@@ -272,7 +272,9 @@ def _detect_split_sides(
     """Return the sides of the network, if this fact shows that it is split or has other sides now."""
     split = _latest_network_split(incidents)
     back = split.stage("back") if split is not None else None
-    is_split = back is not None and not back.began
+    is_split = (
+        back is not None and not back.began and (not back.skipped or cluster.has_partition_fault)
+    )
     match fact.payload:
         case FaultInjected(kind="partition"):
             return split_sides_from_faults(cluster)

@@ -223,6 +223,10 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     def is_live(self, name: NodeId) -> bool:
         return name in self.live_nodes
 
+    @property
+    def has_partition_fault(self) -> bool:
+        return any(fault.kind == "partition" for fault in self.faults)
+
     @cached_property
     def by_subject(self) -> PeerStatusIndex:
         """An index of the nodes' opinions, by the member that each opinion is about.
@@ -437,7 +441,7 @@ def _add_new_node_to_split_side(cluster: ObservedCluster, fact: Fact) -> Observe
         tuple(
             replace(fault, peers=(*fault.peers, name))
             if fault.kind == "partition"
-            and fault.at < started_at
+            and fault.at <= started_at
             and name not in (fault.subject, *fault.peers)
             else fault
             for fault in cluster.faults

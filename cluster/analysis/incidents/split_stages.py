@@ -64,6 +64,9 @@ def update_split_stages(update: IncidentUpdate) -> None:
     if not update["back"].ended:
         _update_detection_stages(update, crossings)
     if not update["back"].began and _is_split_healed(update, crossings):
+        if len({side_of[name] for name in live}) < 2 and cluster.has_partition_fault:
+            update.finish(update.fact.at)  # The other sides have stopped, so nothing rejoins.
+            return
         update.begin_stage("back", update.fact.at, NOBODY)
         update.end_stage("hints", update.fact.at)
         update.end_stage("rebuilt", update.fact.at, cut_short=True)

@@ -58,6 +58,8 @@ def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
     for stage in incident_stages(seen.scene, incident):
         if stage.ended <= previous.scene.now or stage_state(stage) != "finished":
             continue
+        if stage.name == "back" and seen.running.isdisjoint(incident.subjects):
+            yield f"Rejoin is ticked, but {incident.subjects} don't run"
         if (stage.name == "rebuilt" and own) or (stage.name == "one view" and missing):
             yield f"{stage.name!r} is ticked, but no running node has {sorted(missing)}"
 
@@ -134,11 +136,13 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
             continue
         if any(run.world.network.is_cut(a, b) for a in side.nodes for b in side.nodes):
             continue  # The result depends on the node that a client uses.
+        # A primary serves one request at a time, so an absent worker delays all requests.
+        is_blocked = run.scenario.architecture == "primary" and side.writable != run.partitions
         for verb, shown, real in (
             ("read", side.readable, requests.read),
             ("write", side.writable, requests.written),
         ):
-            if shown - real:
+            if shown - real and not is_blocked:
                 yield f"failed to {verb} {sorted(shown - real)} through {requests.node}"
             if real - shown:
                 yield f"unexpectedly able to {verb} {sorted(real - shown)} through {requests.node}"

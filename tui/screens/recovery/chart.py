@@ -201,6 +201,8 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
 def _stage_ending_text(stage: IncidentStage, incident: Incident) -> str:
     if stage.overtaken and incident.interrupted and stage.ended == incident.ended:
         return "until it failed again"
+    if stage.overtaken and not incident.stage("back").began:
+        return "cut short"
     if stage.overtaken:
         return "until the heal" if incident.sides else "until it returned"
     if stage.name == "promoted":
