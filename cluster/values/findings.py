@@ -13,7 +13,7 @@ Recordings store findings by position. Add new fields at the end, each with a de
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Literal
+from typing import Final, Literal
 
 from msgspec import Struct, field
 
@@ -25,40 +25,15 @@ AlarmCode = Literal[
     "messages-wait", "no-master", "split",
     "links-missing", "unconnected", "member-away", "views-differ", "nobody-reports",
 ]  # fmt: skip
-"""Codes of findings that need an operator's action. Scripts depend on them."""
+"""Codes of the alarms that adapters report. Scripts depend on them."""
 NoticeCode = Literal[
     "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
     "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership", "route-needed",
     "route-uncertain", "setup-incomplete",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
-StatementCode = Literal[
-    # Membership
-    "nodes-starting", "nodes-not-back", "nodes-agree", "nodes-answering", "lone-node", "node-silent",
-    "views-agreeing", "news-spreading", "accusations", "links-cut", "split-sides", "split-service",
-    "no-arbiter", "secrets-differ", "node-draining", "clock-skew", "nodes-serve",
-    # Failures
-    "node-failed", "node-dead", "several-failed", "failure-detection", "node-replaced",
-    "node-removed", "node-returning", "node-back", "node-recovered", "node-gone-again",
-    "still-gone", "false-alarm", "recovery-progress",
-    # Data
-    "replicas-available", "replicas-reduced", "replica-layout", "no-failure-margin", "hints-waiting",
-    "partitions-copying", "tables-differ", "disk-refuses-writes", "audit-early",
-    # Masters
-    "master-agreed", "master-leads", "master-missing", "master-changed", "master-queue",
-    "several-masters", "followers", "writes-discarded",
-    # Rooms
-    "rooms-well", "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered",
-    "rooms-waiting",
-    # Clients and operators
-    "client-rates", "client-answers", "few-answered", "facts-missed", "remedy", "check-skipped",
-]  # fmt: skip
-"""Codes of informational findings that describe the state of any cluster. Scripts depend on them."""
-if TYPE_CHECKING:
-    FindingCode = AlarmCode | NoticeCode | StatementCode
-else:
-    # A recording from a later release can contain other codes and must still open.
-    FindingCode = str
+FindingCode = str
+"""A code from `tui.status.health.table`. A recording from a later release can contain others."""
 
 Severity = Literal["critical", "warning", "info"]
 

@@ -8,18 +8,19 @@ import tomllib
 from collections.abc import Iterable, Iterator
 from inspect import cleandoc
 from pathlib import Path
-from typing import get_args
 
 import msgspec
 from msgspec import inspect as types
 
-from cluster.values.findings import AlarmCode, NoticeCode, StatementCode
 from tests.docs.markdown import anchor, code_list, page, table
 from tui.cli import errors
 from tui.cli.text.status_report import UNANSWERED, Status
-from tui.status.health.causes import Cause
+from tui.status.health.table import RULES
 
 TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
+ADAPTER_SUBCODES = tomllib.loads(
+    Path(__file__).with_name("adapter_subcodes.toml").read_text("utf-8")
+)
 JSON_TYPES = {
     types.StrType: "string", types.LiteralType: "string", types.IntType: "integer",
     types.FloatType: "number", types.BoolType: "boolean", types.NoneType: "null",
@@ -46,15 +47,6 @@ SCHEMA_ONLY = (
 not on the reference page.
 """
 
-MAIN_NOTICES = (
-    "began-empty", "check-skipped", "clock-skew", "disk-refuses-writes", "hints-waiting",
-    "no-failure-margin", "node-silent", "nodes-serve", "not-connected", "not-started",
-    "out-of-reach", "owns-nothing", "replicas-reduced", "route-needed", "route-uncertain",
-    "setup-incomplete", "uneven-ownership", "versions-differ", "was-connected", "writes-discarded",
-)  # fmt: skip
-"""Informational `status` codes that an operator might act on. The reference page explains these
-codes, and lists the remaining ones by name only.
-"""
 
 INTRODUCTION = """
 This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of
@@ -74,10 +66,12 @@ A command that runs until it is interrupted, such as `status --watch`, exits wit
 
 A *finding* is one conclusion about the health of a cluster. Each finding has a reason code, which is the
 `word` field in JSON and `Finding.code` in Python. masterless clusters and external systems use the same codes.
+A [subcode](subcodes.md) distinguishes the findings that share a code.
 
 ### Alarms
 
 An alarm is a finding that requires action. Alarms appear in `reasons` and make `status` exit with 1.
+The verdict always shows the first alarm, or a finding that describes the same problem more precisely.
 """
 UNREACHABLE = """
 ### Connection failures
@@ -86,9 +80,13 @@ If no node responds, `status` exits with 3. In the JSON output, `nodes` is empty
 `reasons` contains one finding with one of the following codes.
 """
 SUBCODES = """
-### Subcodes
+A subcode distinguishes the findings that share a [reason code](status.md#reason-codes). It is the `subcode` field in JSON
+and `Finding.subcode` in Python. A release can add new subcodes. The first two sections list the findings of the checks
+that apply to any cluster, and the others list those of external systems.
 
-If masterless can diagnose the cause of an alarm in a masterless cluster, the finding has one of the following subcodes.
+## Alarms
+
+The alarms are listed from the worst to the mildest. A warning is reported as critical while requests fail for any reason.
 """
 NOTICES = """
 ### Notices
@@ -117,16 +115,13 @@ def render() -> str:
         INTRODUCTION,
         _codes("Exit status", "exit", map(str, statuses)),
         EXIT_NOTES,
-        _codes("Code", "alarm", get_args(AlarmCode)),
+        _meanings(
+            "Code", {r.code: r.description for r in RULES if not r.subcode and r.severity != "info"}
+        ),
         UNREACHABLE,
         _codes("Code", "unreachable", UNANSWERED),
-        SUBCODES,
-        _codes("Subcode", "subcode", get_args(Cause)),
         NOTICES,
-        table(("Code", "Meaning"), [(f"`{code}`", _notices()[code]) for code in MAIN_NOTICES]),
-        "The other notices describe the state of the cluster or the progress of a recovery. The "
-        "[JSON Schema](status.schema.json) defines them: "
-        f"{code_list(code for code in _notices() if code not in MAIN_NOTICES)}.",
+        _meanings("Code", _notices()),
         FIELDS,
         *(
             block
@@ -153,8 +148,38 @@ def render_schema() -> str:
     return json.dumps(schema, indent=2) + "\n"
 
 
+def render_subcodes() -> str:
+    alarms: list[tuple[str, ...]] = []
+    notices: list[tuple[str, ...]] = []
+    for rule in RULES:
+        subcodes = {rule.subcode: rule.description} if rule.subcode else rule.subcodes
+        for subcode, meaning in subcodes.items():
+            if rule.severity == "info":
+                notices.append((f"`{rule.code}`", f"`{subcode}`", meaning))
+            else:
+                alarms.append((f"`{rule.code}`", f"`{subcode}`", rule.severity, meaning))
+    return page(
+        "Subcodes",
+        SUBCODES,
+        table(("Code", "Subcode", "Severity", "Meaning"), alarms),
+        "## Notices",
+        table(("Code", "Subcode", "Meaning"), sorted(notices)),
+        *_adapter_sections(),
+    )
+
+
+def _adapter_sections() -> Iterator[str]:
+    for system, meanings in ADAPTER_SUBCODES.items():
+        yield f"## {system}"
+        yield table(
+            ("Subcode", "Meaning"),
+            [(code_list(key.split()), text) for key, text in meanings.items()],
+        )
+
+
 def _notices() -> dict[str, str]:
-    return _descriptions(TEXT["notice"], sorted((*get_args(NoticeCode), *get_args(StatementCode))))
+    rules = [rule for rule in RULES if rule.severity == "info" and not rule.subcode]
+    return dict(sorted((rule.code, rule.description) for rule in rules))
 
 
 def _descriptions(descriptions: dict[str, str], names: Iterable[str]) -> dict[str, str]:
@@ -166,7 +191,10 @@ def _descriptions(descriptions: dict[str, str], names: Iterable[str]) -> dict[st
 
 
 def _codes(heading: str, section: str, codes: Iterable[str]) -> str:
-    descriptions = _descriptions(TEXT[section], codes)
+    return _meanings(heading, _descriptions(TEXT[section], codes))
+
+
+def _meanings(heading: str, descriptions: dict[str, str]) -> str:
     return table((heading, "Meaning"), [(f"`{code}`", text) for code, text in descriptions.items()])
 
 

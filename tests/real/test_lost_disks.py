@@ -8,7 +8,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.status.health.alarms import alarms
-from tui.status.health.checks import nodes_with_lost_data
+from tui.status.state.losses import nodes_with_lost_data
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.facts import (
     Fact,
+    FaultHealed,
     FaultInjected,
     NameClaimed,
     NameFenced,
@@ -207,6 +208,7 @@ def twins() -> tuple[Fact, ...]:
         teller.run(room, other, KILLED + 4_100 * MS, "died", 50 * MS)
     teller.beat(KILLED, KILLED + 6 * SECOND)
     healed = KILLED + 6_500 * MS
+    teller.say(LAB, healed, FaultHealed("partition", left[0], right))
     for room in sorted(before):
         (loser, old), (winner, token) = before[room], teller.rooms[room]
         if winner == loser:

@@ -6,19 +6,15 @@ Programs read the first words of an answer, such as "Yes" or "At risk", so the t
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.compat.clauses import NONE, as_clauses
-from tui.status.health.checks import (
-    check_failing_operations,
-    failing_disks_text,
-    nodes_with_lost_data,
-)
-from tui.status.health.incidents import suspicions_text, write_audit_ran_before_recovery
-from tui.status.health.masters import replica_layout_finding
+from tui.compat.clauses import copies, operations_fail
+from tui.status.health.checks.requests import failing_disks_text
+from tui.status.health.incidents import suspicions_text
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -29,14 +25,16 @@ from tui.status.state.coverage import (
     most_common_ring,
     node_states,
     refuses_writes,
-    worst_replica_shortfall,
+    replica_shortfall,
+    replicas_on_best_side,
 )
+from tui.status.state.losses import nodes_with_lost_data, write_audit_ran_before_recovery
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import StatusLine, counted, format_ring_share, join_spaced, joined
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 NOT_NOTICED: Final = "the others have not noticed yet"
 
@@ -271,8 +269,8 @@ def _all_owners_up(view: ClusterView, judged: MemberViews, ring: RingTable, now:
         count = counted(sum(pending.values()), "write")
         summary = f"Yes, but {joined([*pending])} still {verb} {count}, kept by others"
         return StatusLine(f"{summary}.", "warn", summary)
-    if failed := check_failing_operations(view, judged, now):
-        summary = f"Yes, but {uncapitalize(as_clauses(failed).short, view.nodes)}"
+    if failed := operations_fail(view, judged, now):
+        summary = f"Yes, but {uncapitalize(failed.short, view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
     if alarm := next((trouble for trouble in view.adapter_findings if trouble.alarm), None):
         risk = alarm.code in ("copies-missing", "no-spare")
@@ -293,5 +291,33 @@ def _with_master(view: ClusterView, now: int) -> StatusLine:
     if len(both) > 1 and architecture_of(view) == "failover":
         text = f"At risk: {joined(both)} both accept writes, and one of them will lose its own."
         return StatusLine(text, "bad", "At risk: one of two masters will lose its writes")
-    clause = as_clauses(replica_layout_finding(view, now, member_agreement(view, now))) or NONE
+    clause = copies(view, now, member_agreement(view, now))
     return StatusLine(clause.text, "plain", clause.short)
+
+
+def worst_replica_shortfall(
+    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
+) -> ReplicaShortfall | None:
+    ring = most_common_ring(nodes, now)
+    if ring is None:
+        return None
+    return replica_shortfall(ring, replicas_on_best_side(nodes, membership, now))
+
+
+def serving_node_indexes_by_side(
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: MemberViews
+) -> tuple[frozenset[int], ...]:
+    indexes = {name: index for index, name in enumerate(ring.members) if name in nodes}
+    return tuple(
+        frozenset(indexes[name] for name in side if name in indexes)
+        for side in membership.network_groups
+    )
+
+
+def side_with_most_owners(
+    owner_indexes: Sequence[int], sides: tuple[frozenset[int], ...]
+) -> frozenset[int]:
+    """Return the group that contains the most owners of a partition. The first group, which is the
+    largest, wins a tie.
+    """
+    return max(sides, key=lambda group: sum(owner in group for owner in owner_indexes))

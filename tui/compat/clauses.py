@@ -4,19 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, get_args
 
 from msgspec import Struct
 
-from cluster.values.findings import Finding
+from cluster.values.findings import AlarmCode, Finding, NoticeCode
 from cluster.values.members import NodeId
 from tui.status.details.next_steps import full_finding_text
-from tui.status.health.checks import check_failing_operations, check_key_availability
-from tui.status.health.refusals import add_rejected_request_findings
+from tui.status.health.checks.data import check_availability
+from tui.status.health.checks.masters import check_discarded_writes, check_master
+from tui.status.health.checks.replicas import check_replicas
+from tui.status.health.checks.requests import check_disks, check_operations, check_success_rate
+from tui.status.health.checks.splits import check_split, split_service_findings, split_sides_finding
+from tui.status.health.findings import assess_health, entry_of, worst_tone
+from tui.status.health.rooms import check_room_service, room_health_findings
+from tui.status.health.rule import Check
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
-from tui.status.health.statements import drop_none, info_finding, long_text, short_text
+from tui.status.health.statements import long_text, short_text
+from tui.status.health.table import rule_for
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
-from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.agreement import MemberViews, NodeGroups
+from tui.status.state.assessment import assess
+from tui.status.state.masters import architecture_of
 from tui.status.text.finding_text import fitted_text_and_is_complete
 from tui.view.format import Tone, duration
 from tui.view.model import ClusterView
@@ -83,34 +92,87 @@ returning_a_phrase = _converting(lambda finding: Clause(long_text(finding), shor
 """Decorator for a function whose old result had no final period."""
 
 
-def extending_clauses(current: Callable[..., tuple[Tone, list[Finding]]]) -> Callable[..., Any]:
-    """Wrap a function that adds findings to the verdict, so that it takes and returns clauses."""
-
-    def extend(
-        view: ClusterView, now: int, tone: Tone, clauses: list[Clause]
-    ) -> tuple[Tone, list[Clause]]:
-        line = [_as_finding(clause) for clause in clauses]
-        given = dict(zip(map(id, line), clauses, strict=True))
-        tone, extended = current(view, now, tone, line)
-        return tone, [given.get(id(finding)) or as_clauses(finding) for finding in extended]
-
-    return extend
+def _tone_of(findings: list[Finding]) -> Tone:
+    entries = list(map(entry_of, findings))
+    return worst_tone("warn" if each.rule.severity == "warning" else each.tone for each in entries)
 
 
-def _as_finding(clause: Clause) -> Finding:
-    # A clause has no code, so those releases recognized this statement by its text.
-    is_replica_count = clause.text.startswith("Every key has ")
-    code = "replicas-available" if is_replica_count else "recovery-progress"
-    return info_finding(code, clause.text.removesuffix("."), clause.short)
+def _tone_and_clauses(value: Finding | list[Finding]) -> tuple[Tone, Any]:
+    return _tone_of([value] if isinstance(value, Finding) else value), as_clauses(value)
 
 
-@extending_clauses
+returning_a_tone = _converting(_tone_and_clauses)
+returning_tones = _converting(lambda findings: list(map(_tone_and_clauses, findings)))
+
+
+def with_rooms(
+    view: ClusterView, now: int, tone: Tone, clauses: list[Clause]
+) -> tuple[Tone, list[Clause]]:
+    findings = check_room_service(assess(view, now))
+    position = 1
+    if room_health_findings(view, now):
+        tone = worst_tone([tone, _tone_of(findings)])
+    elif tone != "good":
+        position = len(clauses)
+    return tone, [*clauses[:position], *as_clauses(findings), *clauses[position:]]
+
+
 def with_refusals(
-    view: ClusterView, now: int, tone: Tone, line: list[Finding]
-) -> tuple[Tone, list[Finding]]:
-    judged = member_agreement(view, now)
-    failing = check_failing_operations(view, judged, now), check_key_availability(view, judged, now)
-    return add_rejected_request_findings(view, now, tone, line, drop_none(*failing))
+    view: ClusterView, now: int, tone: Tone, clauses: list[Clause]
+) -> tuple[Tone, list[Clause]]:
+    assessment = assess(view, now)
+    findings = [
+        *check_operations(assessment),
+        *check_disks(assessment),
+        *check_success_rate(assessment),
+    ]
+    if _tone_of(findings) == "warn":
+        # A clause has no code, so those releases recognized this statement by its text.
+        clauses = [clause for clause in clauses if not clause.text.startswith("Every key has ")]
+    return worst_tone([tone, _tone_of(findings)]), [*as_clauses(findings), *clauses]
+
+
+def _first_clause(check: Check, view: ClusterView, now: int) -> Clause | None:
+    return as_clauses(next(iter(check(assess(view, now))), None))
+
+
+def keys_refused(view: ClusterView, judged: MemberViews, now: int) -> Clause | None:
+    return _first_clause(check_availability, view, now) if judged.observers else None
+
+
+def operations_fail(view: ClusterView, judged: MemberViews, now: int) -> Clause | None:
+    return _first_clause(check_operations, view, now) if judged.observers else None
+
+
+def copies(view: ClusterView, now: int, judged: MemberViews) -> Clause:
+    del judged
+    if architecture_of(view) == "masterless":
+        return NONE
+    return _first_clause(check_replicas, view, now) or NONE
+
+
+def master_clauses(
+    view: ClusterView, now: int, judged: MemberViews
+) -> tuple[Tone, list[Clause]] | None:
+    if architecture_of(view) == "masterless" or not judged.observers:
+        return None
+    checks = (check_master, check_discarded_writes, check_split)
+    findings = [
+        each.finding for each in assess_health(view, now).entries if each.rule.check in checks
+    ]
+    return None if _tone_of(findings) == "good" else _tone_and_clauses(findings)
+
+
+def split_clauses(view: ClusterView, now: int, groups: NodeGroups) -> list[Clause]:
+    assessment = assess(view, now)
+    findings = [split_sides_finding(view, now, groups)]
+    if assessment.is_split and not assessment.is_external:
+        findings += split_service_findings(assessment)
+    return as_clauses(findings)
+
+
+WORDS: Final = {code: rule_for(code).description for code in get_args(AlarmCode)}
+NOTICES: Final = {code: rule_for(code).description for code in get_args(NoticeCode)}
 
 
 def secrets_clause(view: ClusterView, judged: MemberViews, now: int) -> Clause | None:

@@ -17,7 +17,7 @@ from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
-from tui.status.health.checks import api_failure_text
+from tui.status.health.checks.members import api_failure_text
 from tui.status.health.verdict import verdict
 
 

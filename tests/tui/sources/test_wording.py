@@ -78,15 +78,15 @@ VERDICTS = {
     "port mapper refuses": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "lone node": "Healthy: 1 node is running. s1 is not connected to any node; its earlier peers, if any, are unknown.",
     "three sides": "The cluster has been split for 4.8 s: a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1, although every node responds to polls.",
-    "split from the start": "The cluster is split: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
-    "two sides": "The cluster has been split for 9.8 s: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
+    "split from the start": "The cluster is split: a@127.0.0.1 | b@127.0.0.1 c@127.0.0.1, although every node responds to polls.",
+    "two sides": "The cluster has been split for 9.8 s: a@127.0.0.1 | b@127.0.0.1 c@127.0.0.1, although every node responds to polls.",
     "long names": f"The cluster has been split for 4.8 s: {' | '.join(LONG_NAMES)}, although every node responds to polls.",
-    "master dead": "50% of the slots lack a reachable node. m1 is silent; its peers declared it dead.",
+    "master dead": "m1 is silent; its peers declared it dead. 50% of the slots lack a reachable node.",
     "replica promoted": "m1 is silent; its peers declared it dead. s1 took over its slots. Every key is stored on a single node.",
-    "back as a replica": "50% of the slots have 1 of 2 nodes. m1 is back as a replica of s1. Waiting for m1 to sync with its master.",
+    "back as a replica": "m1 is back as a replica of s1. Waiting for m1 to sync with its master. 50% of the slots have 1 of 2 nodes.",
     "restarted": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 is back as a master.",
     "young replica": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 started 4 s ago, now a replica of s1.",
-    "alive but refusing": "50% of the slots lack a reachable node. m1 refuses connections. 2 of 2 peers consider it alive again.",
+    "alive but refusing": "m1 refuses connections. 2 of 2 peers consider it alive again. 50% of the slots lack a reachable node.",
 }
 
 
@@ -100,11 +100,11 @@ def test_verdict(scenario):
     assert verdict_text(scenario) == VERDICTS[scenario]
 
 
-@pytest.mark.parametrize(("heard", "state"), [(NAMES, "cut off"), (OTHERS, "down")])
-def test_reminder_calls_a_dead_member_down_only_if_it_does_not_respond(heard, state):
+@pytest.mark.parametrize(("heard", "state"), [(NAMES, "cut off"), (OTHERS, "dead")])
+def test_short_verdict_calls_a_member_dead_only_if_it_does_not_respond(heard, state):
     watch = healthy().look(*heard, lost=MemberState.DEAD, seconds=10)
     view = replace(watch.view, troubles=(Finding("writes-refused", "Writes fail " + "x" * 70),))
-    assert f"{LOST} is still {state}." in verdict(view, watch.at).text
+    assert f"{LOST} is {state}." in verdict(view, watch.at).text
 
 
 def test_log_line_for_a_refused_connection():

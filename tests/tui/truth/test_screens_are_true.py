@@ -21,9 +21,9 @@ from tui.scene import Scene
 from tui.screens.panels.cluster_picture import summarise_cluster
 from tui.screens.panels.stages import incident_stages
 from tui.status.details.node_detail import summarize_node
+from tui.status.health.checks.agreement import FRESH_US
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import health_findings
-from tui.status.health.situation import FRESH_US
 
 
 def run_of(architecture: ArchitectureName, nodes: int, episode: TimedFault) -> Run:

@@ -21,9 +21,9 @@ from tui.cli.text.observed_report import (
     truncate_lines,
 )
 from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
-from tui.status.health.causes import CAUSES
-from tui.status.health.checks import member_state_text
+from tui.status.health.checks.members import member_state_text
 from tui.status.health.restarts import serves_despite_failures
+from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
 from tui.status.state.observed import skipped_text
 from tui.status.text.finding_text import describe_finding, uncapitalize
@@ -33,8 +33,6 @@ from tui.view.model import ClusterView
 NUMBERS = re.compile(r"\d+(\.\d+)?")
 
 
-_ALWAYS_LISTED: Final = ("owns-nothing", "uneven-ownership", "setup-incomplete")
-"""Codes of the notices that `status` prints even if they have no next step."""
 DETAILS_MAX: Final = 3
 """Maximum number of tags, and of system-specific metrics, to show for a node of an external system.
 """
@@ -129,13 +127,12 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
         *(
             f"{reason.text}."
             for reason in report.reasons
-            if reason.subcode not in CAUSES
-            and any(part not in already_printed for part in (reason.cause, reason.next_step))
+            if any(part not in already_printed for part in (reason.cause, reason.next_step))
         ),
         *(
             f"{notice.text}."
             for notice in report.notices
-            if (notice.next_step or notice.word in _ALWAYS_LISTED)
+            if notice.next_step
             and any(part not in already_printed for part in (notice.impact, notice.next_step))
         ),
     ]
@@ -151,7 +148,8 @@ def _footer_lines(report: Status) -> list[str]:
         parts = f"{ring.slots:,} slots" if ring.slots else f"{ring.partitions} partitions"
         lines.append(f"ring {ring.digest}: {parts}, {counted(ring.n, 'owner')} each")
     lines += [f"{node.name}: {node.refusal}." for node in report.nodes if node.refusal]
-    lines += [f"{reason.text}." for reason in report.reasons if reason.subcode in CAUSES]
+    if report.architecture is not None:
+        lines += [f"{each.text}." for each in report.reasons if each.cause and each.next_step]
     if any(node.other_secret for node in report.nodes):
         lines.append(
             "The secret is in the file given by `--secret-file`. A node reloads the file "
@@ -226,8 +224,7 @@ def _recovery_advice(report: Status) -> list[str]:
             "would move their keys to other nodes),",
             "mount the disks, and restart all nodes. Data that exists only on the new "
             "disks will be lost.",
-            "If the old disks are lost, run `drain` and then `drain --undo` on each of "
-            "these nodes in turn to clear this alert.",
+            f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.",
         ]
     down = [node.name for node in report.nodes if node.state in ("dead", "removed")]
     stuck = [NodeId(node.name) for node in report.nodes if node.stuck]

@@ -31,11 +31,10 @@ from tui.cli.text.observed_report import (
 )
 from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
-from tui.status.health.checks import ring_digests
+from tui.status.health.checks.agreement import ring_digests
 from tui.status.health.evidence import shortfall_text
 from tui.status.health.findings import assess_health, health_findings
 from tui.status.health.restarts import predict_stop_impact
-from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -200,7 +199,7 @@ class Reason(Struct, frozen=True):
     """
 
     word: str
-    """Stable reason code from `tui.status.health.alarms.WORDS` or `UNANSWERED`. Informational findings
+    """Stable reason code from `tui.status.health.table` or `UNANSWERED`. Informational findings
     have their own codes.
     """
     text: str
@@ -308,7 +307,7 @@ def build_status(view: ClusterView, now: int) -> Status:
     total = sum(replicas_per_member(table).values()) if table is not None else 0
     shares = {name: _replica_share(view, len(owned.get(name, ())), total) for name in view.nodes}
     nodes = [_node_status(view, n, membership, now, shares[n.name]) for n in view.nodes.values()]
-    if secret := find_secret_mismatch(view, membership, now):
+    if secret := assess_health(view, now).find_alarm("secrets-differ"):
         nodes = [replace(node, other_secret=node.name in secret.nodes) for node in nodes]
     alerts, observed, engine = alarms(view, now), view.observed, engine_info(view)
     assessment = assess_health(view, now)

@@ -11,7 +11,8 @@ from tui.glyphs import SETS, Glyphs
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.links import status_line_links
-from tui.status.health.cluster_state import ClusterState, cluster_state
+from tui.status.health.cluster_state import cluster_state
+from tui.status.health.rule import ClusterState
 from tui.status.health.verdict import brief_verdict
 from tui.view.format import StatusLine
 from tui.view.text_width import text_width

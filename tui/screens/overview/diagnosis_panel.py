@@ -27,7 +27,7 @@ from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
-from tui.status.health.checks import MEMBER_STATES
+from tui.status.health.alarms import is_member_state
 from tui.status.health.findings import health_findings
 from tui.status.state.agreement import member_agreement
 from tui.status.state.observed import (
@@ -63,7 +63,7 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
     alarms = [
         finding for finding in health_findings(scene.view, scene.now)
         if finding.alarm and (
-            finding in reported or finding.subcode not in MEMBER_STATES
+            finding in reported or not is_member_state(finding)
             or not explained.issuperset(finding.nodes)
         )
     ]  # fmt: skip
@@ -247,7 +247,7 @@ def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Diagno
     The available rows are shared among the nodes, and a detail is never truncated. The details are
     omitted while a member is down, because those of the other nodes don't explain its failure.
     """
-    if any(alarm.subcode in MEMBER_STATES for alarm in _ordered_alarms(scene)):
+    if any(is_member_state(alarm) for alarm in _ordered_alarms(scene)):
         return
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)

@@ -19,25 +19,19 @@ from tui.draw.panel import TextVariants
 from tui.scene import Scene
 from tui.screens.panels.event_list import can_user_inject_faults
 from tui.status.health.findings import assess_health
-from tui.status.state.agreement import MemberViews, is_live, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
-    failed_nodes,
     most_common_ring,
-    refuses_writes,
-    ring_of_split_side,
 )
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import (
-    owned_partitions,
-    partitions_by_node,
-    partitions_only_on_failed_nodes,
-)
+from tui.status.state.placement import partitions_by_node
 from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.memo import IdentityCache
-from tui.view.model import Belief, NodeView
+from tui.view.model import Belief
 
 _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
 """The short form of a remedy, which can contain a command and must not be cut off."""
@@ -105,8 +99,6 @@ class _PendingRemoval(NamedTuple):
     name: NodeId
     since: int
     at: int
-    copies: int
-    """Number of the node's replicas that other nodes take over."""
 
 
 def upcoming_events(scene: Scene) -> list[EventForecast]:
@@ -117,7 +109,8 @@ def upcoming_events(scene: Scene) -> list[EventForecast]:
 
 def _compute_forecasts(scene: Scene) -> list[EventForecast]:
     view, now, later = scene.view, scene.now, scene.now + _UNSCHEDULED_US
-    membership = member_agreement(view, now)
+    assessment = assess(view, now)
+    membership = assessment.membership
     due = [
         *_network_fault_forecasts(scene),
         *_declared_dead_forecasts(scene, membership),
@@ -130,34 +123,56 @@ def _compute_forecasts(scene: Scene) -> list[EventForecast]:
             (at, EventForecast(*item, short=_SEE_DIAGNOSIS))
             for at, item in enumerate(repairs, later)
         ]
-    elif membership.sides and architecture_of(view) == "masterless":
-        both = "both" if len(membership.sides) == 2 else "all"
-        condition = (
-            SAME_SECRET if assess_health(view, now).find_alarm("secrets-differ") else RECONNECTED
-        )
-        due.append((later, EventForecast(condition, f"{both} sides exchange their writes")))
-    filling: dict[tuple[str, bool], list[NodeView]] = {}
-    """The nodes that are receiving partitions, by what they wait for and whether their disks reject
-    writes.
-    """
-    for node in view.nodes.values():
-        if is_live(node, now) and node.filling and node.name not in nodes_not_replicating(view):
-            obstacle = node.waiting_on, refuses_writes(node, now)
-            filling.setdefault(obstacle, []).append(node)
-    for (reason, refused), nodes in filling.items():
-        unit = "more partition" if len(nodes) == 1 else "more replica"
-        count = counted(sum(node.filling for node in nodes), unit)
-        names = [node.name for node in nodes]
-        event = f"{with_verb(names, 'copies', 'copy')} {count}"
-        if reason and not refused:
-            event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {count}"
-        due.append(
-            (later, EventForecast(WRITABLE, event))
-            if refused
-            else (now, EventForecast("now", event))
-        )
-    due += _hint_delivery_forecasts(scene, membership)
+    else:
+        due += _reconnection_forecasts(assessment)
+    due += _transfer_forecasts(assessment)
+    due += _hint_delivery_forecasts(scene, assessment)
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
+
+
+def _reconnection_forecasts(assessment: Assessment) -> list[TimedForecast]:
+    """Forecast the exchange of writes after a split, if a side accepts any."""
+    if not assessment.membership.sides or assessment.architecture != "masterless":
+        return []
+    if not any(side.writable for side in assessment.sides):
+        return []
+    condition = RECONNECTED
+    if assess_health(assessment.view, assessment.now).find_alarm("secrets-differ"):
+        condition = SAME_SECRET
+    sides = "both sides" if len(assessment.sides) == 2 else "all sides"
+    return [
+        (
+            assessment.now + _UNSCHEDULED_US,
+            EventForecast(condition, f"{sides} exchange their writes"),
+        )
+    ]
+
+
+def _transfer_forecasts(assessment: Assessment) -> list[TimedForecast]:
+    """Forecast the running transfers, grouped by what the receivers wait for."""
+    stalled = nodes_not_replicating(assessment.view)
+    by_obstacle: dict[tuple[str, bool], Counter[NodeId]] = {}
+    for node in assessment.live_nodes:
+        count = node.filling
+        if assessment.down:  # A partition without a holder has nothing to copy.
+            count -= len(assessment.unreachable.intersection(node.filling_partitions))
+        if count > 0 and node.name not in stalled:
+            obstacle = node.waiting_on, node.name in assessment.refusing
+            by_obstacle.setdefault(obstacle, Counter())[node.name] = count
+    due: list[TimedForecast] = []
+    for (reason, is_refused), counts in by_obstacle.items():
+        names = list(counts)
+        amount = counted(
+            counts.total(), singular_or_plural(names, "more partition", "more replica")
+        )
+        event = f"{with_verb(names, 'copies', 'copy')} {amount}"
+        if is_refused:
+            due.append((assessment.now + _UNSCHEDULED_US, EventForecast(WRITABLE, event)))
+            continue
+        if reason:
+            event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {amount}"
+        due.append((assessment.now, EventForecast("now", event)))
+    return due
 
 
 def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
@@ -288,15 +303,15 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
             continue
         side = next((s for s in membership.network_groups if remover in s), tuple(dead))
         since = min(dead[n] for n in side if n in dead)
-        copies = _count_replicas_to_rebuild(scene, name, side)
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
-        leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
+        leaving.setdefault(group, []).append(_PendingRemoval(name, since, at))
     due = [_removal_forecast(scene, group, each) for group, each in leaving.items()]
     if half_gone and not membership.network_groups:
-        ring = most_common_ring(scene.view.nodes, scene.now)
-        has_spare = ring is not None and len(ring.members) > ring.replicas
-        event = "the missing replicas are rebuilt" if has_spare else "dead nodes can leave the ring"
+        assessment = assess(scene.view, scene.now)
+        ring, event = assessment.ring, "dead nodes can leave the ring"
+        if ring is not None and len(ring.members) > ring.replicas and not assessment.unreachable:
+            event = "the missing replicas are rebuilt"
         due.append((scene.now + _UNSCHEDULED_US, EventForecast(MOST_BACK, event)))
     return due
 
@@ -313,27 +328,23 @@ def _sees_majority(scene: Scene, membership: MemberViews, observer: NodeId) -> b
     return not members or 2 * len(here) > len(members)
 
 
-def _hint_delivery_forecasts(scene: Scene, membership: MemberViews) -> list[TimedForecast]:
+def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[TimedForecast]:
     """Forecast when the stored hints will be delivered to their target nodes."""
-    waiting, across = Counter[NodeId](), Counter[NodeId]()
-    sides = membership.network_groups
+    membership = assessment.membership
+    waiting, across, refused, deliverable = (Counter[NodeId]() for _ in range(4))
     cuts = [{*link} for link in links_cut_one_way(scene.view)]  # A delivery needs both directions.
-    for node in scene.view.nodes.values():
-        if not is_live(node, scene.now):
-            continue
-        reached = next((s for s in sides if node.name in s), membership.observers)
-        for depth in node.hints:
-            is_split_off = sides and depth.target not in reached
-            counts = across if is_split_off or {node.name, depth.target} in cuts else waiting
-            counts[depth.target] += depth.count
-    deliverable: dict[NodeId, int] = {}
-    refused: dict[NodeId, int] = {}
-    for name in list(waiting):
-        if membership.suspicions.get(name):
-            across[name] += waiting.pop(name)
-        elif _can_receive_hints(scene, membership, name):
-            full = refuses_writes(scene.view.nodes[name], scene.now)
-            (refused if full else deliverable)[name] = waiting.pop(name)
+    for node in assessment.live_nodes:
+        for pending in node.hints:
+            target, side = pending.target, assessment.side_of(pending.target)
+            is_cut = membership.suspicions.get(target) or {node.name, target} in cuts
+            if side is None or target not in membership.observers:
+                waiting[target] += pending.count
+            elif is_cut or (assessment.is_split and node.name not in side.nodes):
+                across[target] += pending.count
+            elif target in assessment.refusing:
+                refused[target] += pending.count
+            else:
+                deliverable[target] += pending.count
     due = [_hint_handoff_forecast(scene, target, count) for target, count in waiting.items()]
     for at, when, counts in (
         (scene.now, "now", deliverable),
@@ -346,15 +357,6 @@ def _hint_delivery_forecasts(scene: Scene, membership: MemberViews) -> list[Time
                 (at, EventForecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}"))
             )
     return due
-
-
-def _can_receive_hints(scene: Scene, membership: MemberViews, name: NodeId) -> bool:
-    """Return whether a node is alive and can therefore receive the hints that other nodes have
-    stored for it.
-    """
-    node = scene.view.nodes.get(name)
-    alive = membership.majority_state(name) is MemberState.ALIVE or name in membership.suspicions
-    return node is not None and is_live(node, scene.now) and alive
 
 
 def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -> EventForecast:
@@ -371,10 +373,9 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
     now, node = scene.now, scene.view.nodes.get(target)
     hints = counted(hint_count, "hint")
-    if member_agreement(scene.view, now).majority_state(target) in (
-        MemberState.REMOVED,
-        MemberState.LEFT,
-    ):
+    assessment = assess(scene.view, now)
+    state = assessment.membership.majority_state(target)
+    if state in (MemberState.REMOVED, MemberState.LEFT) and not assessment.is_split:
         verb = "goes" if hint_count == 1 else "go"
         return now, EventForecast("now", f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
@@ -383,52 +384,37 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
     )
 
 
-def _count_replicas_to_rebuild(
-    scene: Scene, removed_node: NodeId, surviving_side: tuple[NodeId, ...]
-) -> int:
-    """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
+def _removal_texts(
+    assessment: Assessment, side: Side | None, names: list[NodeId]
+) -> tuple[str, str]:
+    """Describe, at length and briefly, what happens when `side` removes nodes from its ring."""
+    event = f"{with_verb(names, 'leaves', 'leave')} the ring"
+    if side is None or side.ring is None:
+        return event, event
+    replicas: list[int] = []
+    for name in names:
+        replicas += partitions_by_node(side.ring).get(name, ())
+    if sourceless := {partition for partition in replicas if not side.holders[partition]}:
+        problem = f"{counted(len(sourceless), 'partition')} can't be rebuilt"
+        return f"{event}, but {problem}, because no replica is reachable", f"{event}; {problem}"
 
-    In a network split, `surviving_side` lists the nodes on the side that removes the node. The result is 0
-    if fewer nodes than the replication factor remain.
-    """
-    ring, membership = (
-        most_common_ring(scene.view.nodes, scene.now),
-        member_agreement(scene.view, scene.now),
-    )
-    sides = membership.network_groups
-    if ring is None:
-        return 0
-    remaining = (
-        surviving_side
-        if sides
-        else {*ring.members} - {removed_node, *failed_nodes(scene.view, membership)}
-    )
-    if len(remaining) < ring.replicas:
-        return 0
-    if sides and not any(set(surviving_side) <= set(side) for side in sides):
-        return 0
-    return len(owned_partitions(scene.view, ring, membership).get(removed_node, ()))
-
-
-def _count_unrecoverable_partitions(
-    scene: Scene, removed_nodes: list[NodeId], surviving_side: tuple[NodeId, ...]
-) -> int:
-    """Count the partitions of the nodes `removed_nodes` that have no replica to copy from. In a split, the
-    replica must be on `surviving_side`.
-    """
-    view, membership = scene.view, member_agreement(scene.view, scene.now)
-    ring = ring_of_split_side(
-        view.nodes, surviving_side if membership.network_groups else (*view.nodes,), scene.now
-    )
-    owned = partitions_by_node(ring) if ring is not None else {}
-    paused = (name for name, node in view.nodes.items() if node.process == "paused")
-    unreachable = {*removed_nodes, *paused, *failed_nodes(view, membership)}
-    sources = surviving_side if membership.network_groups else owned.keys() - unreachable
-    partitions = {p for name in removed_nodes for p in owned.get(name, ())}
-    stranded = {
-        p for each in partitions_only_on_failed_nodes(view, membership).values() for p in each
-    }
-    return len(partitions.difference(*(owned[n] - stranded for n in sources if n in owned)))
+    receivers = [name for name in side.nodes if name in side.ring.members and name not in names]
+    if assessment.is_split:
+        event = f"{event} of {joined(side.nodes)}"
+    if not replicas or len(receivers) < side.ring.replicas:
+        return event, event
+    amount = counted(len(replicas), "replica")
+    if assessment.is_split:
+        return (
+            f"{joined(receivers)} take over the {amount} of {joined(names)}",
+            f"the majority side takes over {amount}",
+        )
+    rebuilt = f"its {amount} {singular_or_plural(replicas, 'is', 'are')} rebuilt"
+    if len(assessment.open_incidents) > 1:  # Each removal changes the shares of the other nodes.
+        rebuilt = "its replicas are rebuilt"
+    # In a large cluster, only some of the live nodes receive a replica.
+    targets = joined(receivers) if len(receivers) <= 5 else "other nodes"
+    return f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
 
 
 def _removal_forecast(
@@ -438,30 +424,10 @@ def _removal_forecast(
     time and says where their replicas will be rebuilt.
     """
     names, at = [item.name for item in removals], min(item.at for item in removals)
-    count = sum(item.copies for item in removals)
-    replicas, one = counted(count, "replica"), len(removals) == 1
-    event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
-    if lost := _count_unrecoverable_partitions(scene, names, node_group):
-        partitions = counted(lost, "partition")
-        short = f"{event}; {partitions} can't be rebuilt"
-        event = f"{event}, but {partitions} can't be rebuilt, because no replica is reachable"
-    elif member_agreement(scene.view, scene.now).network_groups:
-        event = short = f"{event} of {joined(node_group)}"
-        if count:
-            event = f"{joined(node_group)} take over the {replicas} of {joined(names)}"
-            short = f"the majority side takes over {replicas}"
-    elif count:
-        ring = most_common_ring(scene.view.nodes, scene.now)
-        members, known = ring.members if ring is not None else (), scene.view.nodes
-        live = [
-            n for n in members if n not in names and n in known and is_live(known[n], scene.now)
-        ]
-        if live:
-            rebuilt = (
-                f"{'its' if one else 'their'} {replicas} {'is' if count == 1 else 'are'} rebuilt"
-            )
-            # In a large cluster, only some of the live nodes receive a replica.
-            targets = joined(live) if len(live) <= 5 else "other nodes"
-            event, short = f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
+    assessment = assess(scene.view, scene.now)
+    side = next(iter(assessment.sides), None)
+    if assessment.is_split:
+        side = assessment.side_of(node_group[0])
+    event, short = _removal_texts(assessment, side, names)
     due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)
     return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))

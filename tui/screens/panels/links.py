@@ -6,45 +6,18 @@ in which it appears, or to the screen that the caller names.
 
 from __future__ import annotations
 
-from typing import Final
-
-from cluster.values.findings import Finding, FindingCode
+from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.draw.frame import ScreenLink
 from tui.keys import SCREENS
 from tui.names import ScreenName
+from tui.status.health.table import rule_for
 from tui.status.health.verdict import FIGURE
 from tui.view.format import NAME, StatusLine
 from tui.view.model import ClusterView
 
 LinkSpan = tuple[int, int, ScreenLink]
 """The first character of a link, the character after its last, and its target."""
-_CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
-    "matrix": (
-        "split", "links-missing", "unconnected", "views-differ", "no-master", "leader-changed",
-        "nodes-starting", "nodes-agree", "nodes-answering", "views-agreeing", "news-spreading",
-        "accusations", "links-cut", "split-sides", "split-service", "failure-detection",
-        "master-agreed", "master-leads", "master-missing", "master-changed", "several-masters",
-        "followers", "nodes-serve",
-    ),
-    "ring": (
-        "owners-disagree", "move-stuck", "copies-missing", "no-spare", "too-few-owners", "slots-moving",
-        "replicas-available", "replicas-reduced", "replica-layout", "no-failure-margin",
-        "partitions-copying", "tables-differ", "node-draining",
-    ),
-    "recovery": (
-        "member-away", "nodes-not-back", "node-failed", "node-dead", "several-failed", "node-replaced",
-        "node-removed", "node-returning", "node-back", "node-recovered", "node-gone-again",
-        "still-gone", "false-alarm", "recovery-progress", "hints-waiting", "audit-early",
-    ),
-    "rooms": (
-        "rooms-well", "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered",
-        "rooms-waiting",
-    ),
-    "events": ("nobody-reports", "facts-missed", "writes-discarded"),
-    "applications": ("application-stopped",),
-}  # fmt: skip
-_SCREEN_OF: Final = {code: screen for screen, codes in _CODES.items() for code in codes}
 
 
 def link_for_finding(finding: Finding, view: ClusterView) -> ScreenLink:
@@ -53,7 +26,7 @@ def link_for_finding(finding: Finding, view: ClusterView) -> ScreenLink:
     """
     node = next((name for name in finding.nodes if name in view.nodes), None)
     named = next((screen for screen in SCREENS if screen == finding.link), None)
-    return _link_to_screen(named or _SCREEN_OF.get(finding.code), node, view)
+    return _link_to_screen(named or rule_for(finding.code).screen, node, view)
 
 
 def _link_to_screen(

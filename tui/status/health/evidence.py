@@ -13,10 +13,11 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
-from tui.status.health.statements import info_finding
+from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
+from tui.status.state.assessment import Assessment
 from tui.status.state.masters import architecture_of
-from tui.status.state.observed import format_count, percent
+from tui.status.state.observed import format_count, percent, skipped_text
 from tui.status.state.requirements import UnmetRequirement, fault_tolerance
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
@@ -25,6 +26,41 @@ from tui.view.model import ClusterView
 
 NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
+
+
+def conclusions(
+    assessment: Assessment, evidence: Evidence, *, alarms: Sequence[Finding], is_stable: bool
+) -> tuple[list[Finding], tuple[SkippedCheck, ...]]:
+    """Return the findings that depend on the results of all checks, and what remains unverified.
+
+    `is_stable` is false if a notice describes a disturbance.
+    """
+    view, membership = assessment.view, assessment.membership
+    findings: list[Finding] = []
+    unverified: tuple[SkippedCheck, ...] = ()
+    if membership.observers:
+        unread = members_without_reports(view, membership, evidence, alarms)
+        unverified = unverified_checks(view, evidence, unread)
+        if assessment.is_external and not alarms and not unread:
+            findings = drop_none(unmet_requirement_alarm(evidence))
+    if alarms or findings:
+        findings += map(_skipped_check_finding, view.observed.skipped_checks)
+    elif unverified:
+        findings += map(_skipped_check_finding, unverified)
+    elif (
+        is_stable
+        and not assessment.down
+        and evidence.members
+        and not fault_tolerance(evidence).unmet
+    ):
+        findings.append(healthy_service_finding(view, membership, evidence))
+        findings += drop_none(single_point_of_failure_finding(evidence))
+    return findings, unverified
+
+
+def _skipped_check_finding(check: SkippedCheck) -> Finding:
+    short = skipped_text(check, brief=True)
+    return info_finding("check-skipped", skipped_text(check), short, nodes=check.nodes)
 
 
 def members_without_reports(

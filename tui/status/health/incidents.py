@@ -14,18 +14,16 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
-    StageName,
     total_hints_to_deliver,
 )
 from cluster.analysis.incidents.wait_text import format_transfer_count
 from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from tui.status.health.statements import drop_none, info_finding, pending_hints_finding
-from tui.status.state.agreement import MemberViews, NodeGroups, is_live
+from tui.status.state.agreement import MemberViews, is_live
+from tui.status.state.assessment import assess
 from tui.status.state.losses import write_audit_ran_before_recovery
-from tui.status.state.masters import architecture_of
-from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import (
     FIRST_POLLS_US,
     dead_node_label,
@@ -40,7 +38,15 @@ from tui.status.text.incident_summary import (
     outage_and_recovery_us,
     time_to_declare_dead_us,
 )
-from tui.view.format import Tone, capitalized, counted, duration, join_spaced, joined, with_verb
+from tui.view.format import (
+    capitalized,
+    counted,
+    duration,
+    join_spaced,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
 from tui.view.model import ClusterView, NodeView
 from tui.view.series import cluster_worst_p99_us, mean, operations_per_second, recent_samples
 
@@ -48,10 +54,6 @@ NOT_NOTICED: Final = "no peer suspects it yet"
 _DISAGREEMENTS: Final = ("views-differ", "owners-disagree", "data-diverges", "links-missing")
 _AFTERMATH_US: Final = 5_000_000
 """Time after the end of an incident in which a new disagreement still counts as a part of it."""
-NAMED_MAX: Final = 60
-"""Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
-their distinguishing parts.
-"""
 
 
 def partition_transfers_finding(nodes: list[NodeView]) -> Finding:
@@ -89,8 +91,8 @@ def incident_findings(
     membership: MemberViews,
     incident: Incident,
     gone: tuple[NodeId, ...] = (),
-) -> tuple[Tone, list[Finding]]:
-    """Return the severity and the messages that describe an incident's current stage.
+) -> list[Finding]:
+    """Return the messages that describe an incident's current stage.
 
     The first message describes the failure. A second message, if present, describes the progress of
     detection or recovery. `gone` lists the nodes that are marked as dead or removed, or whose
@@ -98,19 +100,18 @@ def incident_findings(
     """
     incident = reopen_if_diverged(view, incident)
     if incident.sides and not incident.ended:
-        tone: Tone = "warn" if incident.stage("back").began else "bad"
-        return tone, _ongoing_netsplit_findings(now, incident)
+        return _ongoing_netsplit_findings(now, incident)
     if has_failed_again(view, incident, gone):
-        return "bad", _repeated_failure_findings(view, now, membership, incident)
+        return _repeated_failure_findings(view, now, membership, incident)
     if incident.ended:
-        return "good", _finished_incident_findings(view, now, incident, gone)
+        return [_finished_incident_finding(view, now, incident, gone)]
     if incident.stage("back").began:
-        return "warn", _rejoin_findings(view, incident, membership)
+        return _rejoin_findings(view, incident, membership)
     if incident.stage("rebuilt").began:
-        return "warn", _replica_rebuild_findings(view, now, incident, gone)
+        return _replica_rebuild_findings(view, now, incident, gone)
     if incident.stage("dead").began:
-        return "bad", _dead_node_findings(view, now, incident, membership)
-    return "warn", _suspected_node_findings(view, now, incident, membership)
+        return _dead_node_findings(view, now, incident, membership)
+    return _suspected_node_findings(view, now, incident, membership)
 
 
 def _ongoing_netsplit_findings(now: int, incident: Incident) -> list[Finding]:
@@ -121,8 +122,10 @@ def _ongoing_netsplit_findings(now: int, incident: Incident) -> list[Finding]:
         return [
             info_finding("several-failed", text, short, subcode="cut-off", nodes=incident.subjects)
         ]
-    text = "The split is healed, and the sides are merging"
-    return [info_finding("node-returning", text, subcode="merging")]
+    text = f"{with_verb(incident.subjects, 'is', 'are')} rejoining"
+    if incident.fault == "partition":
+        text = "The split is healed, and the sides are merging"
+    return [info_finding("node-returning", text, subcode="merging", nodes=incident.subjects)]
 
 
 def has_failed_again(view: ClusterView, incident: Incident, down_nodes: tuple[NodeId, ...]) -> bool:
@@ -233,15 +236,12 @@ def suspicions_text(view: ClusterView, membership: MemberViews) -> str:
 
 
 def split_sides_text(groups: Sequence[Sequence[NodeId]]) -> str:
-    """Describe the sides of a split, the smallest first: "n1 n2 cannot reach n3 n4 n5"."""
-    sides = [join_spaced(list(group), 8) for group in sorted(groups, key=len)]
+    """Describe the sides of a split, in the order of their first nodes: "n1 n2 cannot reach n3 n4 n5"."""
+    ordered = sorted(groups, key=lambda group: min(map(natural_sort_key, group)))
+    sides = [join_spaced(list(group), 8) for group in ordered]
     if len(sides) == 2:
         return f"{sides[0]} cannot reach {sides[1]}"
     return f"The sides {' | '.join(sides)} cannot reach each other"
-
-
-_SHORT_SPLIT_MAX: Final = 60
-"""Columns that an 80-column dashboard has for the verdict during a split."""
 
 
 def one_way_cuts_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
@@ -250,78 +250,6 @@ def one_way_cuts_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
     if len(senders) * len(receivers) > len(cuts):
         return f"{len(cuts)} links are cut one way"
     return f"{join_spaced(senders, 3)} cannot send to {join_spaced(receivers, 3)}"
-
-
-def one_way_link_cuts_finding(view: ClusterView) -> Finding | None:
-    if not (cuts := links_cut_one_way(view)):
-        return None
-    text, detail = one_way_cuts_text(cuts), "but the other direction works"
-    nodes = [name for link in cuts for name in link]
-    return info_finding(
-        "links-cut", text, subcode="one-way", nodes=nodes, detail=detail, short_detail=detail
-    )
-
-
-def netsplit_findings(view: ClusterView, now: int, groups: NodeGroups) -> list[Finding]:
-    """Return messages that describe the sides of a network split and which requests each side can
-    serve.
-    """
-    quorum = max((n.write_quorum for n in view.nodes.values()), default=0)
-    reads = max((n.read_quorum for n in view.nodes.values()), default=0)
-    first = _first_split_incident(view, groups)
-    timed = first is not None and not down_since_first_poll(view, first)
-    age = f" for {duration(now - first.began)}" if first is not None and timed else ""
-    state_text = f"has been split{age}" if age else "is split"
-    is_external = engine_info(view) is not None
-    sides_text = " | ".join(join_spaced(group, 8) for group in groups)
-    if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
-        sides_text = " | ".join(join_spaced(group, 1) for group in groups)
-    short = split_sides_text(groups)
-    if is_external and len(short) > _SHORT_SPLIT_MAX:
-        short = f"The cluster is split into {len(groups)} sides"
-    sides = info_finding(
-        "split-sides",
-        f"The cluster {state_text}: {sides_text}",
-        short,
-        nodes=[name for group in groups for name in group],
-        detail="although every node responds to polls" if is_external else "",
-    )
-    if is_external:
-        return [sides]
-    statements = drop_none(one_way_link_cuts_finding(view), sides)
-    if quorum:
-        able = [name for group in groups if len(group) >= quorum for name in group]
-        unable = [name for group in groups if len(group) < quorum for name in group]
-        if not unable:
-            subject = "Both sides" if len(groups) == 2 else "All sides"
-            text = f"{subject} accept writes"
-            statements.append(info_finding("split-service", text, subcode="all-write"))
-        else:
-            operations = "reads and writes" if reads == quorum else "writes"
-            short = f"{with_verb(unable, 'rejects', 'reject')} {operations}"
-            rest = f"; {with_verb(able, 'is', 'are', 8)} available" if able else ""
-            detail = f"whose default quorum is {quorum}{rest}"
-            brief = f"but {with_verb(able, 'does', 'do')} not" if able else ""
-            service = info_finding(
-                "split-service",
-                short,
-                subcode="no-quorum",
-                nodes=unable,
-                detail=detail,
-                short_detail=brief,
-            )
-            statements.insert(0, service)
-    return [*statements, info_finding("no-arbiter", "No node acts as master")]
-
-
-def _first_split_incident(view: ClusterView, groups: NodeGroups) -> Incident | None:
-    """Return the earliest unresolved node failure among the nodes of a network split. Nodes that
-    are still unreachable take precedence over nodes that are rejoining.
-    """
-    members = {name for group in groups for name in group}
-    failed = [i for i in view.incidents if i.subject in members and not i.ended]
-    away = [i for i in failed if not i.stage("back").began]
-    return min(away or failed, key=lambda i: i.began, default=None)
 
 
 def _peers_that_list_node(view: ClusterView, membership: MemberViews, name: NodeId) -> list[NodeId]:
@@ -409,22 +337,23 @@ def _dead_node_findings(
         subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
         return [failure, _partial_detection_finding(subcode, count, unaware)]
     declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
-    cause = declared if peers else "no peer is left to confirm it"
+    cause, short = declared, f"{name} is {dead_node_label(view.nodes.get(name))}"
+    if not peers:
+        cause, short = "no peer is left to confirm it", failure.short
+    elif name in membership.observers and engine_info(view) is not None:
+        short = f"{name} is cut off"  # It still responds to polls.
     first = replace(
         failure,
         code="node-dead",
         cause=cause,
-        short=f"{name} is {dead_node_label(view.nodes.get(name))}" if peers else failure.short,
+        short=short,
         summary=f"{failure.impact}; {cause}",
     )
     if incident.stage("covered").began:
         successor = incident.stage("promoted").witness
         text = f"{successor} took over its slots"
         return [first, info_finding("node-replaced", text, nodes=[successor])]
-    hints = (hint for node in membership.observers for hint in view.nodes[node].hints)
-    return drop_none(
-        first, pending_hints_finding(sum(h.count for h in hints if h.target == name), name)
-    )
+    return drop_none(first, pending_hints_finding(assess(view, now).hints.get(name, 0), name))
 
 
 def _removed_nodes_text(
@@ -442,24 +371,24 @@ def _replica_rebuild_findings(
     view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
-    rebuilt, last = incident.stage("rebuilt"), incident.stage("one view")
-    removal = _removed_nodes_text(name, down_nodes)
-    is_undated = down_since_first_poll(view, incident)
-    text = removal if is_undated else _removed_nodes_text(name, down_nodes, now - incident.began)
-    first = info_finding(
-        "node-removed", text, removal, subcode="rebuilding", nodes=[name, *down_nodes]
+    text = short = _removed_nodes_text(name, down_nodes)
+    if not down_since_first_poll(view, incident):
+        text = _removed_nodes_text(name, down_nodes, now - incident.began)
+    removal = info_finding(
+        "node-removed", text, short, subcode="rebuilding", nodes=[name, *down_nodes]
     )
-    stage = rebuilt if rebuilt.open else last
-    built = f"{counted(rebuilt.count, 'replica')} rebuilt" if rebuilt.count else ""
-    if not stage.waiting_on:
-        return (
-            [first, info_finding("recovery-progress", built, subcode="rebuilt")]
-            if built
-            else [first]
-        )
-    if not built or rebuilt.ended:
-        return [first, _pending_stage_finding(stage)]
-    return [first, _progress_finding(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
+    if incident.missing_partitions or assess(view, now).started_empty:
+        return [removal]  # A transfer without a source rebuilds nothing.
+    rebuilt = incident.stage("rebuilt")
+    stage = rebuilt if rebuilt.open else incident.stage("one view")
+    count = f"{counted(rebuilt.count, 'replica')} rebuilt"
+    if stage.waiting_on and rebuilt.count and not rebuilt.ended:
+        return [removal, _progress_finding(stage, f"{count}; {stage.waiting_on}", stage.waiting_on)]
+    if stage.waiting_on:
+        return [removal, _pending_stage_finding(stage)]
+    if rebuilt.count:
+        return [removal, info_finding("recovery-progress", count, subcode="rebuilt")]
+    return [removal]
 
 
 def _progress_finding(stage: IncidentStage, text: str, short_text: str = "") -> Finding:
@@ -488,54 +417,67 @@ def _rejoin_findings(
     view: ClusterView, incident: Incident, membership: MemberViews
 ) -> list[Finding]:
     name = incident.subject
-    back = incident.stage("back")
-    node = view.nodes.get(name)
-    restarted = node is not None and node.epoch > incident.epoch
+    epoch = incident.epoch
+    if name in view.nodes:
+        epoch = max(epoch, view.nodes[name].epoch)
+    has_restarted = epoch > incident.epoch
     suffix = ""
     if engine_info(view) is not None:
-        suffix = " with a new process" if restarted else ""
-        suffix = (
-            replication_role_suffix(view, name) if name in membership.observers else ""
-        ) or suffix
-    if not back.ended:
-        peers = _peers_that_list_node(view, membership, name)
-        epoch = node.epoch if node is not None and restarted else incident.epoch
-        seeing = [
-            n for n in peers
-            if view.nodes[n].beliefs[name].state is MemberState.ALIVE
-            and view.nodes[n].beliefs[name].epoch >= epoch
-        ]  # fmt: skip
-        late = [n for n in peers if n not in seeing]
-        progress = f"{len(seeing)} of {_peer_count_text(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"
-        never_gone = not restarted and not incident.stage("dead").began
-        returns = f"{name} is responding again" if never_gone else f"{name} is rejoining{suffix}"
-        short = returns if never_gone else f"{name} is rejoining"
-        subcode = "answers-again" if never_gone else "rejoining"
-        first = info_finding("node-returning", returns, short, subcode=subcode, nodes=[name])
-        return (
-            [first, _partial_detection_finding("seen-by-some", progress, late)] if late else [first]
+        if name in membership.observers:
+            suffix = replication_role_suffix(view, name)
+        if has_restarted and not suffix:
+            suffix = " with a new process"
+    if incident.stage("back").ended:
+        back = info_finding("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
+        return drop_none(back, _catch_up_finding(view, incident, membership))
+
+    if has_restarted or incident.stage("dead").began:
+        short = f"{name} is rejoining"
+        first = info_finding(
+            "node-returning", short + suffix, short, subcode="rejoining", nodes=[name]
         )
-    first = info_finding("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
+    else:
+        first = info_finding(
+            "node-returning", f"{name} is responding again", subcode="answers-again", nodes=[name]
+        )
+    peers = _peers_that_list_node(view, membership, name)
+    aware: list[NodeId] = []
+    unaware: list[NodeId] = []
+    for peer in peers:
+        belief = view.nodes[peer].beliefs[name]
+        if belief.state is MemberState.ALIVE and belief.epoch >= epoch:
+            aware.append(peer)
+        else:
+            unaware.append(peer)
+    if not unaware:
+        return [first]
+    progress = f"{len(aware)} of {_peer_count_text(view, peers)} {singular_or_plural(aware, 'sees', 'see')} it"
+    return [first, _partial_detection_finding("seen-by-some", progress, unaware)]
+
+
+def _catch_up_finding(
+    view: ClusterView, incident: Incident, membership: MemberViews
+) -> Finding | None:
+    """Describe what a node that has rejoined is still waiting for."""
     returned = incident.stage("returned")
     if returned.open and returned.wait_code == "hints-delivered":
-        hints_by_node = {
-            n: depth.count
-            for n in membership.observers
-            for depth in view.nodes[n].hints
-            if depth.target == name
-        }
-        remaining = sum(hints_by_node.values())
+        senders: list[NodeId] = []
+        remaining = 0
+        for name in membership.observers:
+            for pending in view.nodes[name].hints:
+                if pending.target == incident.subject:
+                    senders.append(name)
+                    remaining += pending.count
         total = total_hints_to_deliver(
             incident.stage("hints"), returned, remaining, was_evicted=incident.removed
         )
-        text = f"{remaining:,} of {counted(total, 'hint')} {'is' if remaining == 1 else 'are'} still pending"
-        return [
-            first,
-            _progress_finding(returned, f"{text} on {joined(list(hints_by_node))}", text),
-        ]
-    final_stages: tuple[StageName, ...] = ("returned", "one view", "trees clean")
-    waiting = [s for s in map(incident.stage, final_stages) if s.open and s.waiting_on]
-    return [first, _pending_stage_finding(waiting[0])] if waiting else [first]
+        verb = "is" if remaining == 1 else "are"
+        text = f"{remaining:,} of {counted(total, 'hint')} {verb} still pending"
+        return _progress_finding(returned, f"{text} on {joined(senders)}", text)
+    for stage in (returned, incident.stage("one view"), incident.stage("trees clean")):
+        if stage.open and stage.waiting_on:
+            return _pending_stage_finding(stage)
+    return None
 
 
 def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
@@ -559,78 +501,98 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     return replace(incident, stages=stages, ended=0)
 
 
-def _finished_incident_findings(
+def _finished_incident_finding(
     view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
-) -> list[Finding]:
+) -> Finding:
     name = incident.subject
-    names = [each for each in incident.subjects if not incident.sides or each not in down_nodes]
-    took = duration(incident.ended - incident.began)
     if incident.false_alarm:
-        event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
-        noticed = incident.stage("suspected").began
-        took = duration((incident.stage("back").ended or incident.ended) - incident.began)
-        verb = "suspected" if has_suspect_state(view) else "noticed"
-        end = "but was not declared dead" if noticed else f"and no peer {verb} it"
-        alarm = "False alarm" if noticed else "No alarm"
-        return [
-            info_finding(
-                "false-alarm",
-                f"{alarm}: {name} {event} for {took}",
-                f"{name} is responding again",
-                subcode="refuted" if noticed else "unnoticed",
-                nodes=[name],
-                detail=end,
-                short_detail="and was never declared dead",
-            )
-        ]
+        return _false_alarm_finding(view, incident)
     if incident.interrupted:
+        took = duration(incident.ended - incident.began)
         text = f"{joined(incident.subjects)} rejoined, and failed again after {took}"
-        return [info_finding("node-gone-again", text, subcode="interrupted", nodes=[name])]
-    if not incident.returned:
-        count = incident.stage("rebuilt").count
-        detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
-        text, short = (
-            _removed_nodes_text(name, down_nodes, now - incident.began),
-            _removed_nodes_text(name, down_nodes),
-        )
-        nodes = [name, *down_nodes]
-        return [
-            info_finding("node-removed", text, short, subcode="rebuilt", nodes=nodes, detail=detail)
-        ]
-    parts: list[str] = []
-    declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts([incident])
-    if declared and not incident.removed:
-        parts.append(f"declared dead after {duration(declared)}")
-    away, recovery = outage_and_recovery_us([incident])
-    has_no_spare = architecture_of(view) in ("single", "primary")
-    if recovery and (has_no_spare or engine_info(view) is not None):
-        parts = [f"returned after {duration(away)}", f"recovery took another {duration(recovery)}"]
-        brief = [f"Recovery took {duration(recovery)} after an outage of {duration(away)}"]
-    elif recovery:
-        parts.append(f"recovery took {duration(recovery)}")
-        brief = [f"Recovery took {duration(recovery)}", *hint_outcomes[:1]]
+        return info_finding("node-gone-again", text, subcode="interrupted", nodes=[name])
+    if incident.returned:
+        return _recovery_finding(view, now, incident, down_nodes)
+    detail = ""
+    if count := incident.stage("rebuilt").count:
+        detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt"
+    text = _removed_nodes_text(name, down_nodes, now - incident.began)
+    short = _removed_nodes_text(name, down_nodes)
+    return info_finding(
+        "node-removed", text, short, subcode="rebuilt", nodes=[name, *down_nodes], detail=detail
+    )
+
+
+def _false_alarm_finding(view: ClusterView, incident: Incident) -> Finding:
+    name = incident.subject
+    event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
+    took = duration((incident.stage("back").ended or incident.ended) - incident.began)
+    if incident.stage("suspected").began:
+        label, subcode, detail = "False alarm", "refuted", "but was not declared dead"
+    elif has_suspect_state(view):
+        label, subcode, detail = "No alarm", "unnoticed", "and no peer suspected it"
     else:
-        parts.append(f"returned after {duration(away)}")
-        subject = "It" if len(names) == 1 else "They"
-        brief = [f"{subject} returned after {duration(away)}", *hint_outcomes[:1]]
-    parts += hint_outcomes
-    none_lost = view.load is not None and view.load.unreadable == 0
-    audited = none_lost and view.audited_at >= incident.stage("back").ended
-    if audited:
-        parts.append("no acknowledged write lost")
-        brief.append("no write lost")
-    back_text = f"{with_verb(names, 'is', 'are')} back" if names else "The split is healed"
-    return [
-        info_finding(
-            "node-recovered",
-            f"{back_text}: {parts[0]}",
-            f"{back_text}. {brief[0]}",
-            subcode="audited" if audited else "unaudited",
-            nodes=names,
-            detail=", ".join(parts[1:]),
-            short_detail=f"with {' and '.join(brief[1:])}" if brief[1:] else "",
-        )
-    ]
+        label, subcode, detail = "No alarm", "unnoticed", "and no peer noticed it"
+    return info_finding(
+        "false-alarm",
+        f"{label}: {name} {event} for {took}",
+        f"{name} is responding again",
+        subcode=subcode,
+        nodes=[name],
+        detail=detail,
+        short_detail="and was never declared dead",
+    )
+
+
+def _recovery_finding(
+    view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
+) -> Finding:
+    assessment = assess(view, now)
+    names = [name for name in incident.subjects if not incident.sides or name not in down_nodes]
+    hint_outcomes = hint_outcome_texts([incident])
+    away, recovery = outage_and_recovery_us([incident])
+    details: list[str] = []
+    short_details = hint_outcomes[:1]
+    if (declared := time_to_declare_dead_us(incident)) and not incident.removed:
+        details.append(f"declared dead after {duration(declared)}")
+    if recovery and (assessment.has_fixed_master or assessment.is_external):
+        details = [
+            f"returned after {duration(away)}",
+            f"recovery took another {duration(recovery)}",
+        ]
+        short = f"Recovery took {duration(recovery)} after an outage of {duration(away)}"
+        short_details = []
+    elif recovery:
+        details.append(f"recovery took {duration(recovery)}")
+        short = f"Recovery took {duration(recovery)}"
+    else:
+        details.append(f"returned after {duration(away)}")
+        short = f"{singular_or_plural(names, 'It', 'They')} returned after {duration(away)}"
+    details += hint_outcomes
+
+    subcode = "unaudited"
+    if _is_no_write_lost(view, now) and view.audited_at >= incident.stage("back").ended:
+        subcode = "audited"
+        details.append("no acknowledged write lost")
+        short_details.append("no write lost")
+    event = f"{with_verb(names, 'is', 'are')} back" if names else "The split has ended"
+    return info_finding(
+        "node-recovered",
+        f"{event}: {details[0]}",
+        f"{event}. {short}",
+        subcode=subcode,
+        nodes=names,
+        detail=", ".join(details[1:]),
+        short_detail=f"with {' and '.join(short_details)}" if short_details else "",
+    )
+
+
+def _is_no_write_lost(view: ClusterView, now: int) -> bool:
+    """Return whether the last audit found every write, and nothing else shows a loss."""
+    if view.load is None or view.load.unreadable != 0:
+        return False
+    assessment = assess(view, now)
+    return not assessment.has_lost_data and not assessment.unreachable
 
 
 def request_rate_finding(view: ClusterView, now: int) -> Finding | None:
@@ -650,6 +612,11 @@ def request_rate_finding(view: ClusterView, now: int) -> Finding | None:
     worst = cluster_worst_p99_us(view, now)
     if worst:
         rate += f", p99 {worst / 1000:,.0f} ms"
-    audited = load is not None and load.audited > 0 and not write_audit_ran_before_recovery(view)
-    none_lost = load is not None and audited and not load.unreadable
-    return info_finding("client-rates", rate, f"{rate}, none lost" if none_lost else "")
+    if (
+        load is not None
+        and load.audited
+        and _is_no_write_lost(view, now)
+        and not write_audit_ran_before_recovery(view)
+    ):
+        return info_finding("client-rates", rate, f"{rate}, none lost")
+    return info_finding("client-rates", rate)

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from cluster.config import TimeUs
 from cluster.values.evidence import Requirement
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
-from tui.status.health.alarms import alarms
-from tui.status.health.checks import MEMBER_STATES
+from tui.status.health.alarms import alarms, is_member_state
+from tui.status.health.checks.voters import voters_blocking_restart
 from tui.status.health.evidence import format_first_and_n_more, single_point_of_failure_finding
 from tui.status.health.findings import assess_health
-from tui.status.health.room_checks import FIXED_BY_RESTARTS
 from tui.status.health.statements import drop_none
+from tui.status.health.table import rule_for
 from tui.status.health.verdict import verdict
-from tui.status.health.voter_checks import voters_blocking_restart
 from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
@@ -26,12 +25,6 @@ from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import duration, joined, with_verb
 from tui.view.model import ClusterView
-
-_UNPREDICTABLE: Final = (
-    "queries-refused", "owners-disagree", "writes-refused", "data-diverges", "too-few-owners",
-    "no-master", "split", "links-missing", "unconnected", "views-differ", "nobody-reports",
-)  # fmt: skip
-"""Codes of the alarms during which enough running nodes don't guarantee that requests succeed."""
 
 
 class NodeStopImpact(NamedTuple):
@@ -57,7 +50,9 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
     if any(requirement.kind == "quorum" for requirement in broken):
         failovers = []  # No node can take over without a quorum.
     if not failures and not unknown:
-        reasons = [each.impact for each in assessment.alarms if each.code in _UNPREDICTABLE]
+        reasons = [
+            each.impact for each in assessment.alarms if rule_for(each.code).blocks_prediction
+        ]
         if not evidence.members:
             reasons.append("the members are unknown")
         elif {*evidence.members} <= {*stopped}:
@@ -78,7 +73,7 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
     if engine_info(view) is not None or architecture_of(view) != "masterless":
         return False
     problems = alarms(view, now)
-    if not problems or any(f.subcode not in MEMBER_STATES for f in problems):
+    if not problems or not all(map(is_member_state, problems)):
         return False
     absent = view.nodes.keys() - member_agreement(view, now).observers
     are_absent = all(absent.issuperset(problem.nodes) for problem in problems)
@@ -104,7 +99,7 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     Differing rooms files and quarantined rooms are ignored, because a rolling restart is the way to
     fix them.
     """
-    if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
+    if not all(rule_for(alarm.code, alarm.subcode).fixed_by_restart for alarm in alarms(view, now)):
         return verdict(view, now).full_text
     if operations := fault_tolerance(assess_health(view, now).evidence).operations:
         return f"In progress: {format_first_and_n_more(operations)}."

@@ -16,9 +16,10 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, is_live, member_agreement, split_sides
+from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import is_serving
 from tui.status.text.event_log import recovery_time_text
-from tui.view.format import Tone, counted, duration, joined
+from tui.view.format import counted, duration, joined
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
@@ -67,7 +68,6 @@ GIVEN_UP_US: Final = 60_000_000
 that are still down instead.
 """
 NAMED_MAX: Final = 2
-_TONES: Final[tuple[Tone, ...]] = ("plain", "good", "warn", "bad")
 
 
 class RoomsHealth(Struct, frozen=True):
@@ -174,44 +174,30 @@ def _host_stopped_at(
 # --- verdict statements --------------------------------------------------------------------------
 
 
-def add_room_findings(
-    view: ClusterView, now: int, tone: Tone, clauses: list[Finding]
-) -> tuple[Tone, list[Finding]]:
-    """Add the messages about rooms to the cluster's status line, and return the new severity and
-    findings.
-
-    Room problems follow the main message. If the rooms are healthy but the cluster is not, the
-    message about rooms comes last.
-    """
-    statements = room_health_findings(view, now)
-    if not statements:
-        healthy = _healthy_rooms_findings(view, now)
-        return tone, [*clauses[:1], *healthy, *clauses[1:]] if tone == "good" else clauses + healthy
-    rooms = [clause for _, clause in statements]
-    worst: Tone = max([tone, *(clause_tone for clause_tone, _ in statements)], key=_TONES.index)
-    return worst, [*clauses[:1], *rooms, *clauses[1:]]
+def check_room_service(assessment: Assessment) -> list[Finding]:
+    """Report the problems and recoveries of rooms, or else that all rooms are running."""
+    view, now = assessment.view, assessment.now
+    return room_health_findings(view, now) or _healthy_rooms_findings(view, now)
 
 
-def room_health_findings(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
-    """Return messages about room problems and recoveries, each with its severity, most severe
-    first.
-    """
+def room_health_findings(view: ClusterView, now: int) -> list[Finding]:
+    """Return messages about room problems and recoveries, most severe first."""
     if not view.rooms.by_name:
         return []
     check = check_rooms(view, now)
-    statements: list[tuple[Tone, Finding]] = []
+    statements: list[Finding] = []
     if check.failed:
-        statements.append(("bad", _quarantined_rooms_finding(check)))
+        statements.append(_quarantined_rooms_finding(check))
     if check.duplicated:
         statements.append(_duplicate_rooms_finding(view, now, check))
     recovery = None if split_sides(view, now) else _latest_recovery(view, now)
     if recovery is not None and not recovery.ended:
-        statements.append(("warn", _recovery_progress_finding(recovery)))
+        statements.append(_recovery_progress_finding(recovery))
     elif check.waiting and check.waited_us >= WAITS_US:
         statements.append(_down_rooms_finding(check))
-    if statements:
-        return statements
-    return [("good", _finished_recovery_finding(recovery))] if recovery is not None else []
+    if recovery is not None and not statements:
+        statements.append(_finished_recovery_finding(recovery))
+    return statements
 
 
 def _healthy_rooms_findings(view: ClusterView, now: int) -> list[Finding]:
@@ -256,19 +242,17 @@ def _quarantined_rooms_finding(check: RoomsHealth) -> Finding:
     return info_finding("rooms-given-up", text, short)
 
 
-def _duplicate_rooms_finding(
-    view: ClusterView, now: int, check: RoomsHealth
-) -> tuple[Tone, Finding]:
+def _duplicate_rooms_finding(view: ClusterView, now: int, check: RoomsHealth) -> Finding:
     count_text = counted(len(check.duplicated), "room")
     if split_sides(view, now):
         text = f"{counted(len(check.duplicated), 'room runs', 'rooms run')} on both sides"
-        return "warn", info_finding("rooms-run-twice", text, subcode="split")
+        return info_finding("rooms-run-twice", text, subcode="split")
     if len(check.duplicated) > 1:
-        return "bad", info_finding("rooms-run-twice", f"{count_text} run twice", subcode="several")
+        return info_finding("rooms-run-twice", f"{count_text} run twice", subcode="several")
     room = check.duplicated[0]
     short, hosts = f"{room.name} runs twice", [instance.node for instance in room.instances]
     text = f"{short}, on {joined(hosts)}"
-    return "bad", info_finding("rooms-run-twice", text, short, subcode="one", nodes=hosts)
+    return info_finding("rooms-run-twice", text, short, subcode="one", nodes=hosts)
 
 
 def _recovery_progress_finding(recovery: RoomsRecovery) -> Finding:
@@ -292,8 +276,8 @@ def _finished_recovery_finding(recovery: RoomsRecovery) -> Finding:
     )
 
 
-def _down_rooms_finding(check: RoomsHealth) -> tuple[Tone, Finding]:
+def _down_rooms_finding(check: RoomsHealth) -> Finding:
     subject = counted(len(check.waiting), "room has", "rooms have")
-    tone: Tone = "bad" if check.waited_us >= TOO_LONG_US else "warn"
+    subcode = "overdue" if check.waited_us >= TOO_LONG_US else ""
     age = duration(check.waited_us)
-    return tone, info_finding("rooms-waiting", f"{subject} been down for {age}")
+    return info_finding("rooms-waiting", f"{subject} been down for {age}", subcode=subcode)

@@ -14,7 +14,7 @@ from tui.status.health.incidents import refuses_connections, undetected_failure_
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews
 from tui.status.state.system import engine_info
-from tui.view.format import Tone, counted, duration, joined, singular_or_plural, with_verb
+from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 NOTICING_US: Final = 30_000_000
@@ -23,10 +23,8 @@ NOTICING_US: Final = 30_000_000
 
 def silent_nodes_finding(
     view: ClusterView, now: int, membership: MemberViews, silent: list[NodeId]
-) -> tuple[Tone, Finding]:
-    """Describe nodes that don't report to the dashboard although their peers consider them alive.
-    Return the severity and the message.
-    """
+) -> Finding:
+    """Describe nodes that don't report to the dashboard although their peers consider them alive."""
     if engine_info(view) is not None:
         return _silent_external_nodes_finding(view, now, membership, silent)
     peers = f"according to {singular_or_plural(silent, 'its', 'their')} peers"
@@ -39,20 +37,20 @@ def silent_nodes_finding(
         age = duration(now - min(view.nodes[name].reported_at for name in silent))
         late = f"{singular_or_plural(silent, 'has', 'have')} not reported for {age}"
         text, short, subcode = f"{alive}, but {late}", f"{joined(silent)} {late}", "reports-late"
-    return "warn", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
+    return info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
 
 def _silent_external_nodes_finding(
     view: ClusterView, now: int, membership: MemberViews, silent: list[NodeId]
-) -> tuple[Tone, Finding]:
+) -> Finding:
     observers = membership.observers
     total = len(observers) + len(silent)
     all_alive = f"{with_verb(observers, 'reports', 'report')} all {total:,} members alive"
 
-    def notice(subcode: str, detail: str = "", short_detail: str = "") -> tuple[Tone, Finding]:
+    def notice(subcode: str, detail: str = "", short_detail: str = "") -> Finding:
         text = f"{all_alive}; {detail}" if detail else all_alive
         short = f"{all_alive}; {short_detail}" if short_detail else all_alive
-        return "good", info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
+        return info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
 
     unreachable = [t for t in view.adapter_findings if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == BOOTING for name in t.nodes}:
@@ -84,13 +82,11 @@ def _silent_external_nodes_finding(
     return notice("not-polled", detail, f"{len(silent):,} {verb} not polled")
 
 
-def _silence_warning(
-    subcode: str, nodes: list[NodeId], symptom: str, detail: str = ""
-) -> tuple[Tone, Finding]:
+def _silence_warning(subcode: str, nodes: list[NodeId], symptom: str, detail: str = "") -> Finding:
     """Return a warning whose default detail says that the peers consider the nodes alive."""
     peers = singular_or_plural(nodes, "its peers consider it", "their peers consider them")
     text = f"{symptom}; {detail or f'{peers} alive'}"
-    return "warn", info_finding("node-silent", text, symptom, subcode=subcode, nodes=nodes)
+    return info_finding("node-silent", text, symptom, subcode=subcode, nodes=nodes)
 
 
 def peerless_node_finding(view: ClusterView, name: NodeId) -> Finding:

@@ -1,4 +1,4 @@
-"""Builds the informational findings that describe a cluster's state in the verdict."""
+"""Builds findings, and returns their long and short texts."""
 
 from __future__ import annotations
 
@@ -7,16 +7,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.findings import Finding, StatementCode
-from cluster.values.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId, natural_sort_key
 from tui.view.format import counted
 
-REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layout")
-"""Codes of the statement about how many replicas are available."""
+SHORT_NAMES_MAX: Final = 3
+"""The most nodes that a short text lists by name."""
+ACCEPT_LOSS: Final = "`forget --accept-loss --at ADDRESS`"
+"""The command with which an operator gives up data that no node can supply."""
 
 
 def info_finding(
-    code: StatementCode,
+    code: str,
     text: str,
     short: str = "",
     *,
@@ -49,18 +51,6 @@ def reword_alarm(alarm: Finding, summary: str, short_summary: str) -> Finding:
     return replace(alarm, summary=summary, short=short_summary)
 
 
-def finding_key(finding: Finding) -> tuple[object, ...]:
-    """Return a key that identifies a problem or notice. The key stays the same if only the display
-    text changes.
-    """
-    return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
-
-
-def only_says_nodes_agree(finding: Finding) -> bool:
-    """Return whether a finding says only that the nodes agree on membership."""
-    return (finding.code, finding.subcode) == ("nodes-agree", "")
-
-
 def drop_none(*candidates: Finding | None) -> list[Finding]:
     """Return the candidates that are not None."""
     return [candidate for candidate in candidates if candidate is not None]
@@ -86,3 +76,39 @@ def pending_hints_finding(count: int, target: NodeId | None = None) -> Finding |
         return None
     text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"
     return info_finding("hints-waiting", text, nodes=[target] if target else [])
+
+
+def build_alarm(
+    code: str,
+    subcode: str,
+    nodes: Iterable[NodeId],
+    *,
+    impact: str,
+    cause: str,
+    next_step: str,
+    short_text: str,
+    short_step: str,
+    link_screen: str = "",
+    must_start: Iterable[NodeId] = (),
+) -> Finding:
+    """Create an alarm that describes a problem's impact, its cause and the next step. `short_text` is a
+    brief but complete sentence that names the cause.
+    """
+    return Finding(
+        code,
+        impact,
+        cause,
+        sorted_nodes(nodes),
+        must_start=sorted_nodes(must_start),
+        next_step=next_step,
+        short=short_text,
+        link=link_screen,
+        short_step=short_step,
+        subcode=subcode,
+        summary=f"{short_text}; {short_step}",
+    )
+
+
+def sorted_nodes(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+    """Return the distinct names in natural order."""
+    return tuple(sorted(set(names), key=natural_sort_key))

@@ -19,6 +19,7 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
+from cluster.analysis.incidents.model import Incident
 from cluster.config import ArchitectureName
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -37,6 +38,7 @@ from tui.status.state.coverage import (
 from tui.status.state.losses import (
     nodes_with_lost_data,
     partitions_only_on_failed_nodes,
+    reported_empty,
     write_audit_ran_before_recovery,
 )
 from tui.status.state.masters import architecture_of, leaders
@@ -48,7 +50,7 @@ from tui.status.state.placement import (
 )
 from tui.status.state.system import engine_info
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 Service = Literal["writes", "no-quorum", "no-master"]
 Partitions = frozenset[int]
@@ -97,6 +99,9 @@ class Assessment(Struct, frozen=True, kw_only=True):
     """The live nodes that act as master."""
     down: tuple[NodeId, ...]
     """The nodes that their peers have marked as dead or removed, or whose process has exited."""
+    refusing: tuple[NodeId, ...]
+    """The live nodes whose disks reject writes."""
+    open_incidents: tuple[Incident, ...]
     sides: tuple[Side, ...]
     """The sides, in the order of their first nodes. Every panel shows them in this order."""
     replicas: tuple[int, ...]
@@ -112,6 +117,10 @@ class Assessment(Struct, frozen=True, kw_only=True):
     """The partitions that have no holder on any side."""
     started_empty: Partitions
     """The partitions whose owners serve requests without having the earlier data."""
+    returning: Partitions
+    """The partitions in `started_empty` whose data is being copied from a node that has returned."""
+    lost_partitions: Partitions
+    """The partitions in `started_empty` whose earlier data is on no known disk."""
     stranded: dict[NodeId, Partitions]
     """The partitions in `started_empty`, by the absent node that might still have their data."""
     wiped: tuple[NodeId, ...]
@@ -119,7 +128,7 @@ class Assessment(Struct, frozen=True, kw_only=True):
     lost_writes: int
     """Number of acknowledged writes that the workload couldn't read back."""
     unconfirmed_writes: int
-    """Like `lost_writes`, for an audit that ran before hinted handoff had finished."""
+    """Number of writes that the audit couldn't confirm, for example because it ran too early."""
     discarded_writes: int
     """Number of acknowledged writes that former masters have discarded."""
 
@@ -128,13 +137,42 @@ class Assessment(Struct, frozen=True, kw_only=True):
         return bool(self.membership.network_groups)
 
     @property
+    def is_calm(self) -> bool:
+        """Whether no split, failure or recovery is in progress."""
+        return not self.open_incidents and not self.is_split
+
+    @property
+    def live_nodes(self) -> list[NodeView]:
+        """The nodes that are running and have reported recently."""
+        return [self.view.nodes[name] for name in self.membership.observers]
+
+    @property
+    def has_fixed_master(self) -> bool:
+        return self.architecture in ("single", "primary")
+
+    @property
+    def has_agreed_master(self) -> bool:
+        """Whether exactly one node acts as master, and all live nodes follow it."""
+        if len(self.masters) != 1:
+            return False
+        return all(node.rule.master == self.masters[0] for node in self.live_nodes)
+
+    @property
+    def is_fully_served(self) -> bool:
+        """Whether every side can read and write every partition."""
+        for side in self.sides:
+            if not len(side.readable) == len(side.writable) == len(self.replicas):
+                return False
+        return bool(self.sides)
+
+    @property
     def below_quorum(self) -> int:
         """Number of partitions that lack a quorum of holders, or their master, on every side."""
         return self.health.partitions.count(Health.CRITICAL)
 
     @property
     def has_lost_data(self) -> bool:
-        return bool(self.lost_writes or self.discarded_writes or self.wiped)
+        return bool(self.lost_writes or self.discarded_writes or self.wiped or self.lost_partitions)
 
     @property
     def is_all_data_reachable(self) -> bool:
@@ -165,17 +203,20 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     ring = most_common_ring(view.nodes, now)
     write_quorum, read_quorum = write_and_read_quorums(view)
     stranded = partitions_only_on_failed_nodes(view, membership)
-    started_empty = NO_PARTITIONS.union(*stranded.values())
+    live = [view.nodes[name] for name in membership.observers]
+    reported = reported_empty(live)
+    # A report applies to the side that makes it, and an inference to every side.
+    inferred = NO_PARTITIONS.union(*stranded.values()) - reported
 
     sides: list[Side] = []
     hints = Counter[NodeId]()
     for nodes in serving_groups(view.nodes, membership):
-        side = _assess_side(view, now, nodes, started_empty)
+        side = _assess_side(view, now, nodes, inferred)
         sides.append(side)
         hints.update(side.hints_by_target)
     sides.sort(key=lambda side: natural_sort_key(side.nodes[0]))
 
-    replicas = replicas_on_best_side(view.nodes, membership, now, started_empty)
+    replicas = replicas_on_best_side(view.nodes, membership, now, inferred)
     unreadable = _all_partitions(len(replicas))
     for side in sides:
         unreadable -= side.readable
@@ -196,6 +237,8 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         ring=ring,
         masters=leaders(view, now),
         down=failed_nodes(view, membership),
+        refusing=tuple(name for name, node in view.nodes.items() if refuses_writes(node, now)),
+        open_incidents=tuple(incident for incident in view.incidents if not incident.ended),
         sides=tuple(sides),
         replicas=replicas,
         replica_counts=replica_histogram(ring, replicas),
@@ -203,7 +246,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         hints=dict(hints),
         unreadable=unreadable,
         unreachable=_partitions_without_holder(replicas),
-        started_empty=started_empty,
+        started_empty=reported | inferred,
+        returning=reported_empty(live, "returning"),
+        lost_partitions=reported_empty(live, "lost"),
         stranded=stranded,
         wiped=nodes_with_lost_data(view, now),
         lost_writes=lost_writes,
@@ -213,6 +258,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
 
 
 def _count_lost_and_unconfirmed_writes(view: ClusterView) -> tuple[int, int]:
+    audit = view.clients.audit
+    if audit is not None and not audit.sampled:
+        return audit.lost, audit.missing + audit.unreadable
     if view.load is None or view.load.unreadable <= 0:
         return 0, 0
     if write_audit_ran_before_recovery(view):

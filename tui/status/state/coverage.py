@@ -26,6 +26,7 @@ from tui.status.state.agreement import (
     is_live,
     member_agreement,
 )
+from tui.status.state.losses import reported_empty
 from tui.status.state.system import dead_node_label, engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -36,7 +37,8 @@ from tui.view.model import ClusterView, NodeView
 # most live peers suspect it and there is no evidence that it is running. If partitions have
 # masters, a partition is unavailable without its master until a replica is promoted. During a
 # split, only the side with the most replicas of a partition counts, and the larger side wins a tie.
-# Hints don't count, because they preserve writes but can't serve a partition.
+# An owner that started the partition empty doesn't count. Hints don't count either,
+# because they preserve writes but can't serve a partition.
 
 
 def most_common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
@@ -93,7 +95,11 @@ def partition_holders(
     group: tuple[NodeId, ...],
     started_empty: frozenset[int],
 ) -> Holders:
-    """Return the owners in `group` that have each partition's data."""
+    """Return the owners in `group` that have each partition's data.
+
+    `started_empty` adds to the partitions that the group itself reports as started empty.
+    """
+    started_empty |= reported_empty(nodes[name] for name in group if nodes[name].connected)
     lacking = tuple(nodes[name].filling_partitions for name in group)
 
     def find_holders() -> Holders:
@@ -163,75 +169,21 @@ def masters_without_replica(ring: RingTable) -> list[NodeId]:
     return sorted({ring.members[owners[0]] for owners in ring.owners if len(owners) == 1})
 
 
-def worst_replica_shortfall(
-    nodes: Mapping[NodeId, NodeView], membership: MemberViews, now: int
-) -> ReplicaShortfall | None:
-    """Return the worst replica shortage, or None if there is no shortage or no ring.
+def replica_shortfall(ring: RingTable, replicas: tuple[int, ...]) -> ReplicaShortfall | None:
+    """Return the worst replica shortage, or None if there is no shortage.
 
     If partitions have masters, each partition is compared with its own number of owners, because
     masters can have different numbers of replicas.
     """
-    ring, counts = most_common_ring(nodes, now), live_replica_histogram(nodes, membership, now)
-    if ring is None or not counts:
+    wanted_by_have: dict[int, list[int]] = {}
+    for have, owners in zip(replicas, ring.owners, strict=True):
+        wanted = max(1, len(owners)) if ring.led else ring.replicas
+        if have < wanted:
+            wanted_by_have.setdefault(have, []).append(wanted)
+    if not wanted_by_have:
         return None
-    if not ring.led:
-        wanted = len(counts) - 1
-        least = next((have for have, count in enumerate(counts) if count), wanted)
-        return ReplicaShortfall(counts[least], least, wanted) if least < wanted else None
-    up = [(n := nodes.get(name)) is not None and is_serving(n, membership) for name in ring.members]
-    filling = [frozenset(nodes[n].filling_partitions) if n in nodes else () for n in ring.members]
-    if all(up) and not any(filling) and all(ring.owners):
-        return None
-    lacking: Counter[tuple[int, int]] = Counter()
-    for partition, owners in enumerate(ring.owners):
-        have = sum(up[o] and partition not in filling[o] for o in owners)
-        have = have if owners and up[owners[0]] else 0
-        if have < max(1, len(owners)):
-            lacking[have, max(1, len(owners))] += 1
-    if not lacking:
-        return None
-    least = min(have for have, _ in lacking)
-    alike = {wanted: count for (have, wanted), count in lacking.items() if have == least}
-    return ReplicaShortfall(sum(alike.values()), least, max(alike))
-
-
-def serving_node_indexes_by_side(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: MemberViews
-) -> tuple[frozenset[int], ...]:
-    """Return the serving nodes on each side of a network split. Nodes are identified by their index
-    in the ring's member list.
-    """
-    return tuple(
-        frozenset(
-            index
-            for index, name in enumerate(ring.members)
-            if name in side and _serves_on_netsplit_side(nodes[name], side, membership)
-        )
-        for side in membership.network_groups
-    )
-
-
-def _serves_on_netsplit_side(
-    node: NodeView, side: tuple[NodeId, ...], membership: MemberViews
-) -> bool:
-    """Return whether a node serves requests on its side of a network split. A running node that is
-    alone on its side counts as serving.
-    """
-    if node.process in ("gone", "paused"):
-        return False
-    if node.name in membership.suspicions:
-        return True
-    subject = membership.opinions_on_netsplit_side_of(node.name)[node.name]
-    return len(side) == 1 or 2 * subject.accusers <= subject.observers
-
-
-def side_with_most_owners(
-    owner_indexes: Sequence[int], sides: tuple[frozenset[int], ...]
-) -> frozenset[int]:
-    """Return the group that contains the most owners of a partition. The first group, which is the
-    largest, wins a tie.
-    """
-    return max(sides, key=lambda group: sum(owner in group for owner in owner_indexes))
+    least = min(wanted_by_have)
+    return ReplicaShortfall(len(wanted_by_have[least]), least, max(wanted_by_have[least]))
 
 
 REFUSING_US: Final = 5_000_000

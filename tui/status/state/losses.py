@@ -2,25 +2,55 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from cluster.values.snapshot import LostPartitions
 from tui.status.state.agreement import MemberViews, is_live
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 
 def partitions_only_on_failed_nodes(
     view: ClusterView, membership: MemberViews
 ) -> dict[NodeId, frozenset[int]]:
-    """Return the partitions whose new owners started empty, by the failed node that has their data.
-    A node that an operator has forgotten is omitted.
+    """Return the partitions whose new owners started empty, by the absent node that has their data.
+
+    Nodes of earlier releases don't report them, so the observed ring changes are used instead. A
+    node that an operator has forgotten is omitted.
     """
-    return {
-        incident.subject: partitions
-        for incident in view.incidents
-        if incident.stranded
-        and membership.majority_state(incident.subject) not in (None, MemberState.LEFT)
-        and (partitions := unavailable_partitions(incident, view.incidents))
-    }
+    stranded: dict[NodeId, frozenset[int]] = {}
+    nodes = [view.nodes[name] for name in membership.observers]
+    for report in loss_reports(nodes, "unreachable"):
+        for name in report.awaited:
+            stranded[name] = stranded.get(name, frozenset()).union(report.partitions)
+    if any(node.lost_partitions is not None for node in nodes):
+        return stranded
+    for incident in view.incidents:
+        if not incident.stranded or membership.majority_state(incident.subject) in (
+            None,
+            MemberState.LEFT,
+        ):
+            continue
+        if partitions := unavailable_partitions(incident, view.incidents):
+            stranded[incident.subject] = partitions
+    return stranded
+
+
+def loss_reports(nodes: Iterable[NodeView], state: str | None = None) -> Iterator[LostPartitions]:
+    """Yield the nodes' reports of partitions that started empty, optionally only those in one state."""
+    for node in nodes:
+        for report in node.lost_partitions or ():
+            if state in (None, report.state):
+                yield report
+
+
+def reported_empty(nodes: Iterable[NodeView], state: str | None = None) -> frozenset[int]:
+    """Return the partitions of `loss_reports`."""
+    partitions: set[int] = set()
+    for report in loss_reports(nodes, state):
+        partitions.update(report.partitions)
+    return frozenset(partitions)
 
 
 def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:

@@ -12,13 +12,7 @@ from cluster.store.ring import Ring, key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews
-from tui.status.state.coverage import (
-    is_serving,
-    ring_of_split_side,
-    serving_node_indexes_by_side,
-    side_with_most_owners,
-)
-from tui.status.state.losses import partitions_only_on_failed_nodes
+from tui.status.state.coverage import ring_of_split_side
 from tui.status.state.system import engine_info, traits_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -45,92 +39,12 @@ class RingHealth(NamedTuple):
     """
 
 
-_HEALTH: Final = IdentityCache[RingHealth](32)
-
-
 def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
     """Return the write and read quorums (W and R) that the nodes report, or zeros if no node
     reports them.
     """
     reported = ((node.write_quorum, node.read_quorum) for node in view.nodes.values())
     return next((pair for pair in reported if pair[0]), (0, 0))
-
-
-def ring_health(view: ClusterView, ring: RingTable, membership: MemberViews) -> RingHealth:
-    """Rate the health of every partition by its available replicas, following the rules of
-    `tui.status.state.coverage`. A partition that a split divides is never fully healthy, even if
-    one side has rebuilt all its replicas.
-    """
-    nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
-    if membership.network_groups and not ring.led:
-        groups = serving_node_indexes_by_side(ring, view.nodes, membership)
-    else:
-        groups = (frozenset(index for index, node in nodes if is_serving(node, membership)),)
-    stranded = frozenset(
-        p for each in partitions_only_on_failed_nodes(view, membership).values() for p in each
-    )
-    return _compute_ring_health(
-        view, ring, groups, _partitions_spanning_split(view, ring, membership), stranded
-    )
-
-
-def ring_health_on_netsplit_side(
-    view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]
-) -> RingHealth:
-    """Rate every partition by the replicas that one side of a split can reach."""
-    reachable = frozenset(index for index, name in enumerate(ring.members) if name in side)
-    return _compute_ring_health(view, ring, (reachable,), frozenset(), frozenset())
-
-
-def _compute_ring_health(
-    view: ClusterView,
-    ring: RingTable,
-    indexes_by_side: tuple[frozenset[int], ...],
-    split_partitions: frozenset[int],
-    lost_partitions: frozenset[int],
-) -> RingHealth:
-    """Rate the partitions. Each of `indexes_by_side` has the indexes of members that reach each other."""
-    nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
-    filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
-    quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
-
-    def compute_health() -> RingHealth:
-        partitions: list[Health] = []
-        for partition, owners in enumerate(ring.owners):
-            complete = [owner for owner in owners if (owner, partition) not in filling]
-            side = side_with_most_owners(complete, indexes_by_side)
-            up = sum(owner in side for owner in complete)
-            available = bool(owners) and owners[0] in side if ring.led else up >= quorum
-            missing = (
-                Health.DEGRADED
-                if up < len(owners) or partition in split_partitions
-                else Health.FULL
-            )
-            partitions.append(
-                missing if available and partition not in lost_partitions else Health.CRITICAL
-            )
-        return RingHealth(tuple(partitions), quorum, len(split_partitions))
-
-    return _HEALTH.get(
-        ring, (indexes_by_side, filling, quorum, split_partitions, lost_partitions), compute_health
-    )
-
-
-def _partitions_spanning_split(
-    view: ClusterView, ring: RingTable, membership: MemberViews
-) -> frozenset[int]:
-    seen, divided = set[int](), set[int]()
-    if membership.network_groups and not ring.led:
-        rings = [
-            ring_of_split_side(view.nodes, side, view.at) or ring
-            for side in membership.network_groups
-        ]
-        owned = [partitions_by_node(each) for each in rings]
-        for side in membership.network_groups:
-            stored = {p for each in owned for name in side for p in each.get(name, ())}
-            divided |= seen & stored
-            seen |= stored
-    return frozenset(divided)
 
 
 def owned_partitions(

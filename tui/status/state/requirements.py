@@ -17,6 +17,7 @@ from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import has_left, is_serving, most_common_ring, refuses_writes
+from tui.status.state.losses import loss_reports
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.view.format import counted
@@ -149,9 +150,13 @@ def _storage_requirements(
             founders = max(
                 (n.voting.founders for n in up if n.voting), key=len, default=ring.members
             )
-            voters = (n.name for n in writable if n.voting is None or n.voting.role == "voter")
+            voters = (n.name for n in writable if _can_vote_on_all_keys(n))
             usable, needed = tuple(n for n in voters if n in founders), len(founders) // 2 + 1
             yield Requirement("quorum", "the majority of voters", usable, needed, leader=leader)
+
+
+def _can_vote_on_all_keys(node: NodeView) -> bool:
+    return node.voting is None or (node.voting.role == "voter" and not node.voting.corrupt_records)
 
 
 def _synced_and_in_transfer_layouts(
@@ -190,9 +195,15 @@ def _count_in_memory_rooms(view: ClusterView) -> Counter[NodeId]:
 
 def _drain_and_transfer_requirements(live_nodes: list[NodeView]) -> Iterator[Requirement]:
     """Yield the drains and transfers in progress. A transfer doesn't need a particular source."""
+    for report in dict.fromkeys(loss_reports(live_nodes, "returning")):
+        sources = tuple(node.name for node in live_nodes if node.name in report.holders)
+        subject = f"the return of {counted(len(report.partitions), 'partition')}"
+        yield Requirement("operation", subject, sources, len(sources))
     for node in live_nodes:
         if node.drain is not None and not node.drain.done:
             yield Requirement("operation", f"the drain of {node.name}", (node.name,))
+        if node.voting is not None and node.voting.corrupt_records:
+            yield Requirement("operation", f"the repair of records on {node.name}", (node.name,))
         if node.filling:
             subject = f"the transfer of {counted(node.filling, 'partition')} to {node.name}"
             yield Requirement("operation", subject, (node.name,))

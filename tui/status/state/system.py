@@ -16,6 +16,7 @@ from tui.view.model import ClusterView, NodeView
 
 FIRST_POLLS_US: Final = 5_000_000
 """Time after the first poll in which a problem can be found that began before it."""
+LINKS_MISSING: Final = "links-missing"
 _DEFAULT_TRAITS: Final = SystemTraits()
 _RECORDED_TRAITS: Final = {
     "Serf": SystemTraits(needs_addresses=True),
@@ -110,7 +111,15 @@ def never_responded(view: ClusterView, name: NodeId) -> bool:
     return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
 
 
+def nodes_reported_by_adapter(view: ClusterView, code: str) -> set[NodeId]:
+    """Return the nodes that the adapter's findings with this code involve."""
+    names: set[NodeId] = set()
+    for finding in view.adapter_findings:
+        if finding.code == code:
+            names.update(finding.nodes)
+    return names
+
+
 def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
     """Return the nodes that are missing data and are not replicating it."""
-    findings = (finding for finding in view.adapter_findings if finding.code == "copies-missing")
-    return frozenset(name for finding in findings for name in finding.nodes)
+    return frozenset(nodes_reported_by_adapter(view, "copies-missing"))

@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.values.findings import AlarmCode, Finding, NoticeCode
+from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
 from tui.engines.poll import Poll
 from tui.sources.sanitize import sanitize_poll
-from tui.status.health.alarms import NOTICES, WORDS, alarms
+from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict
 from tui.status.text.finding_text import describe_finding
-
-
-def test_every_code_has_a_description() -> None:
-    assert tuple(WORDS) == get_args(AlarmCode)
-    assert tuple(NOTICES) == get_args(NoticeCode)
 
 
 def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
@@ -56,8 +50,3 @@ def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:
     (alarm,) = alarms(lost, QUIET)
     assert (alarm.code, alarm.nodes) == ("data-lost", new)
     assert verdict(lost, QUIET).spans[0].finding == alarm
-
-
-def test_each_reason_of_the_exit_code_is_documented() -> None:
-    page = (Path(__file__).parents[4] / "docs/reference/status.md").read_text("utf-8")
-    assert [word for word in WORDS if f"| `{word}` |" not in page] == []

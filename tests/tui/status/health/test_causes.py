@@ -23,7 +23,6 @@ from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 from tui.status.health.alarms import alarms
-from tui.status.health.causes import CAUSES
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.restarts import reason_to_delay_restart
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
@@ -71,12 +70,12 @@ def inspected(cluster: ThreeVoters, *names: str) -> tuple[ClusterView, int]:
 
 def replay_without_diagnosis(facts: list[Fact]) -> ClusterView:
     """Build the view from small batches of events, as the dashboard does, and assert after each
-    batch that no alarm has a subcode in `CAUSES`.
+    batch that no alarm diagnoses a cause.
     """
     view = ClusterView()
     for start in range(0, len(facts), 25):
         view = fold(view, facts[start : start + 25])
-        assert not [alarm for alarm in alarms(view, view.at) if alarm.subcode in CAUSES]
+        assert not [alarm for alarm in alarms(view, view.at) if alarm.short_step]
     return view
 
 

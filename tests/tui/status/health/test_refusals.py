@@ -129,8 +129,8 @@ def test_absent_node_is_listed_after_the_cluster_wide_failure() -> None:
         for name, node in view.nodes.items()
     }  # fmt: skip
     status_line = verdict(replace(view, nodes=rows), END)
-    assert shown(status_line)[:2] == ["writes-refused/refusing", "still-gone"]
-    assert figures(shown_text(status_line, "still-gone")) == ["n5"]
+    assert shown(status_line)[:2] == ["writes-refused/refusing", "nodes-agree/node-removed"]
+    assert figures(shown_text(status_line, "nodes-agree")) == ["n5"]
 
 
 def test_few_failed_operations_are_not_reported() -> None:

@@ -143,7 +143,7 @@ def test_waiting_room_escalates_from_good_to_warn_to_bad() -> None:
     for after, tone in ((1, "good"), (2 * SECOND, "warn"), (4 * SECOND, "bad")):
         line = verdict(room_crashed(after), CALM)
         assert line.tone == tone
-        assert ("rooms-waiting" in shown(line)) is (after > SECOND)
+        assert any(span.finding.code == "rooms-waiting" for span in line.spans) is (after > SECOND)
         assert "rooms-well" not in shown(line)
 
 

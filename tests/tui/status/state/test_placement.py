@@ -13,21 +13,14 @@ from tests.tui.screens.ring_scenes import cluster_of, redis
 from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
 from tui.scene import Scene
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import live_replica_histogram, most_common_ring
-from tui.status.state.placement import (
-    Health,
-    hash_tag,
-    hint_fallback_nodes,
-    locate_key,
-    ring_health,
-)
+from tui.status.state.placement import Health, hash_tag, hint_fallback_nodes, locate_key
 from tui.view.model import ClusterView
 
 
 def health_counts(scene: Scene) -> list[int]:
-    ring = most_common_ring(scene.view.nodes, scene.now)
-    assert ring is not None
-    partitions = ring_health(scene.view, ring, member_agreement(scene.view, scene.now)).partitions
+    partitions = assess(scene.view, scene.now).health.partitions
     return [partitions.count(level) for level in Health]
 
 

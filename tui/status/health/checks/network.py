@@ -10,8 +10,9 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import PathProblem
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.state.agreement import MemberViews
+from tui.status.state.assessment import Assessment
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
@@ -25,8 +26,9 @@ class _ReportedPathProblem(NamedTuple):
     problem: PathProblem
 
 
-def check_network(view: ClusterView, membership: MemberViews) -> list[Finding]:
+def check_network(assessment: Assessment) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
+    view, membership = assessment.view, assessment.membership
     paths = [
         _ReportedPathProblem(name, problem)
         for name in membership.observers

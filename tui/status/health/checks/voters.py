@@ -6,16 +6,24 @@ A live founder of an earlier release doesn't report its role, and counts as a vo
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import VotingState
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
-from tui.status.health.statements import drop_none
+from tui.status.health.statements import (
+    ACCEPT_LOSS,
+    SHORT_NAMES_MAX,
+    build_alarm,
+    drop_none,
+    sorted_nodes,
+)
 from tui.status.state.agreement import MemberViews
-from tui.view.format import joined, singular_or_plural, with_verb
+from tui.status.state.assessment import Assessment
+from tui.status.state.masters import leaders
+from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 STARTUP_US: Final = 5 * SECOND
@@ -64,28 +72,43 @@ def _classify_voters(view: ClusterView, membership: MemberViews) -> _Electorate 
     return _Electorate(reports, founders, absent, voteless)
 
 
-def _has_master(view: ClusterView, membership: MemberViews) -> bool:
-    return any(view.nodes[name].rule.leads for name in membership.observers)
-
-
 def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool:
     return all(view.nodes[name].started_at > now - STARTUP_US for name in names)
 
 
-def check_voters(view: ClusterView, membership: MemberViews, now: int) -> list[Finding]:
+def check_voters(assessment: Assessment) -> list[Finding]:
     """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
     about who they are, or if some of them can't vote.
     """
+    view, membership, now = assessment.view, assessment.membership, assessment.now
     electorate = _classify_voters(view, membership)
     if electorate is None:
         return []
-    serving = _has_master(view, membership)
-    alarms = drop_none(_voter_list_mismatch_alarm(electorate, has_master=serving))
-    if serving and not _is_starting(view, membership.observers, now):
+    alarms = drop_none(_voter_list_mismatch_alarm(electorate))
+    if assessment.masters and not _is_starting(view, membership.observers, now):
         alarms += drop_none(
             _missing_voter_alarm(view, electorate), _cannot_vote_alarm(view, electorate, now)
         )
     return alarms
+
+
+def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
+    """Report the keys that the master can't serve, because a corrupt record might be the latest."""
+    for name in assessment.masters:
+        voting = assessment.view.nodes[name].voting
+        if voting is None or not voting.blocked_keys:
+            continue
+        impact = f"Requests for {counted(voting.blocked_keys, 'key')} fail"
+        yield build_alarm(
+            "queries-refused",
+            "corrupt-records",
+            [name],
+            impact=impact,
+            cause="too few running voters have an intact record",
+            next_step=f"start or reconnect the other voters, or run {ACCEPT_LOSS}",
+            short_text=f"{impact} because of corrupt records",
+            short_step="start all voters",
+        )
 
 
 def voters_blocking_restart(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:
@@ -107,7 +130,7 @@ def blocked_election_finding(
     """
     electorate = _classify_voters(view, membership)
     live = membership.observers
-    if electorate is None or _has_master(view, membership) or _is_starting(view, live, now):
+    if electorate is None or leaders(view, now) or _is_starting(view, live, now):
         return None
     states = electorate.reports.values()
     # Nodes of earlier releases don't report whether the cluster has served.
@@ -170,7 +193,7 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
     )
 
 
-def _voter_list_mismatch_alarm(electorate: _Electorate, *, has_master: bool) -> Finding | None:
+def _voter_list_mismatch_alarm(electorate: _Electorate) -> Finding | None:
     reports, founders = electorate.reports, electorate.founders
     agreed = {name: state for name, state in reports.items() if state.founders == founders}
     rejected = (name for state in agreed.values() for name in state.conflicts)
@@ -187,7 +210,6 @@ def _voter_list_mismatch_alarm(electorate: _Electorate, *, has_master: bool) -> 
         f"{next(iter(agreed))} has --architecture majority --founders {','.join(founders)}",
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} different --founders",
         short_step="give all nodes the same list and architecture",
-        clients_served=has_master,
     )
 
 
@@ -209,7 +231,6 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
         f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} not joined",
         short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
         link_screen="matrix",
-        clients_served=True,
         must_start=names,
     )
 
@@ -232,7 +253,6 @@ def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> 
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
         short_step="don't stop another node until the copy is complete",
         link_screen="matrix",
-        clients_served=True,
     )
 
 

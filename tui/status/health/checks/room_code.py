@@ -12,14 +12,10 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.room_jobs import escape_unprintable
 from cluster.values.snapshot import RoomCode
-from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, sorted_nodes
-from tui.status.health.statements import drop_none
-from tui.status.state.agreement import MemberViews
+from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
+from tui.status.state.assessment import Assessment
 from tui.view.format import counted, joined, singular_or_plural, with_verb
-from tui.view.model import ClusterView
 
-FIXED_BY_RESTARTS: Final = ("rooms-file-missing", "rooms-file-differs", "room-quarantined")
-"""Subcodes of the alarms that must not hold up a rolling update of the rooms file."""
 ROOMS_NAMED_MAX: Final = 3
 ERROR_MAX: Final = 200
 """Maximum number of characters of a worker's error that an alarm includes."""
@@ -27,11 +23,11 @@ ERROR_MAX: Final = 200
 _RoomCodeByNode = dict[NodeId, RoomCode]
 
 
-def check_room_code(view: ClusterView, membership: MemberViews) -> list[Finding]:
+def check_room_code(assessment: Assessment) -> list[Finding]:
     """Check the application code that defines rooms on each live node, and return an alarm for each
     problem, such as differing versions.
     """
-    reports = {name: code for name in membership.observers if (code := view.nodes[name].room_code)}
+    reports = {node.name: node.room_code for node in assessment.live_nodes if node.room_code}
     if not reports:
         return []
     return drop_none(
@@ -41,10 +37,6 @@ def check_room_code(view: ClusterView, membership: MemberViews) -> list[Finding]
         _missing_rooms_file_alarm(reports),
         _rooms_file_mismatch_alarm(reports),
     )
-
-
-def _can_run_all_rooms(reports: _RoomCodeByNode) -> bool:
-    return not any(code.unrunnable_count for code in reports.values())
 
 
 def _missing_rooms_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
@@ -63,7 +55,6 @@ def _missing_rooms_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
         short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the file of {loaded[0]}",
         link_screen="rooms",
-        clients_served=_can_run_all_rooms(reports),
     )
 
 
@@ -86,7 +77,6 @@ def _rooms_file_mismatch_alarm(reports: _RoomCodeByNode) -> Finding | None:
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
         short_step="give all nodes the same file",
         link_screen="rooms",
-        clients_served=_can_run_all_rooms(reports),
     )
 
 

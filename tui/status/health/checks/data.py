@@ -1,0 +1,230 @@
+"""Checks whether data is lost, and whether clients can read and write every key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final
+
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
+from tui.status.state.assessment import Assessment
+from tui.status.state.client_writes import write_findings
+from tui.status.state.losses import loss_reports
+from tui.status.state.observed import percent, ring_availability, ring_title
+from tui.status.state.system import traits_of
+from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
+
+COPYING_US: Final = 5_000_000
+"""Microseconds that a node has after its start or a ring change to receive its partitions before an
+alarm is raised.
+"""
+
+
+def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
+    """Report the acknowledged writes that the workload couldn't read back."""
+    view = assessment.view
+    if view.load is None or view.load.unreadable <= 0:
+        return
+    if assessment.lost_writes:
+        writes = f"{assessment.lost_writes:,} of {view.load.audited:,} sampled writes"
+        state = "are lost"
+        if assessment.unreachable:  # An absent node might still have them.
+            state = "cannot be read"
+        yield Finding(
+            "data-lost",
+            f"{assessment.lost_writes:,} acknowledged writes {state}",
+            subcode="audit-failed",
+            summary=f"{writes} were acknowledged but cannot be read",
+            short=f"{writes} {state}",
+        )
+    if assessment.unconfirmed_writes:
+        share = f"{assessment.unconfirmed_writes:,} of {view.load.audited:,}"
+        age = duration(assessment.now - view.audited_at)
+        yield info_finding(
+            "audit-early",
+            f"{share} sampled writes were unreadable {age} ago",
+            f"{share} writes were unreadable {age} ago",
+            detail="before the recovery finished",
+        )
+
+
+def check_new_disks(assessment: Assessment) -> Iterator[Finding]:
+    names = assessment.wiped
+    if not names:
+        return
+    impact = "Keys might be lost"
+    yield Finding(
+        "data-lost",
+        impact,
+        lost_data_text(names, len(names)),
+        names,
+        subcode="new-disks",
+        summary=f"{impact}: {lost_data_text(names)}",
+        short=f"{impact}: {joined(names)} lost their data",
+    )
+
+
+def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
+    """Describe nodes that lost their data at the same time, without a final period."""
+    return f"{joined(names, max_names)} restarted together with empty data directories"
+
+
+def check_client_writes(assessment: Assessment) -> list[Finding]:
+    return write_findings(assessment.view)
+
+
+def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
+    if not assessment.lost_partitions:
+        return
+    reports = loss_reports(assessment.live_nodes, "lost")
+    names = sorted_nodes(chain.from_iterable(report.holders for report in reports))
+    impact = f"Earlier writes to {counted(len(assessment.lost_partitions), 'partition')} are lost"
+    cause = f"only the old {singular_or_plural(names, 'disk', 'disks')} of {joined(names)} had them"
+    yield Finding(
+        "data-lost",
+        impact,
+        cause,
+        names,
+        subcode="replicas-lost",
+        summary=f"{impact}: {cause}",
+        next_step=f"restore the original data, or run {ACCEPT_LOSS}",
+    )
+
+
+def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
+    """Report the partitions whose earlier data is only on nodes outside the ring. A partition that
+    another side of a split still holds is reported with the split.
+    """
+    partitions: set[int] = set()
+    names: list[NodeId] = []
+    for name in sorted_nodes(assessment.stranded):
+        if unreachable := assessment.stranded[name] & assessment.unreachable:
+            partitions |= unreachable
+            names.append(name)
+    if not partitions:
+        return
+    impact = f"Earlier writes to {counted(len(partitions), 'partition')} cannot be read"
+    cause = f"only {with_verb(names, 'has', 'have')} them"
+    yield Finding(
+        "too-few-owners",
+        impact,
+        cause,
+        tuple(names),
+        subcode="owners-removed",
+        summary=f"{impact}: {cause}",
+        next_step=f"start or reconnect {joined(names)} with the original data, or run {ACCEPT_LOSS} to give up those writes",
+    )
+
+
+def check_availability(assessment: Assessment) -> list[Finding]:
+    """Report the keys that no side can serve, because too few nodes respond."""
+    return [*_check_ring(assessment), *_check_named_rings(assessment)]
+
+
+def _check_ring(assessment: Assessment) -> list[Finding]:
+    nodes, ring = assessment.view.nodes, assessment.ring
+    if all(nodes[name].ringless for name in assessment.membership.observers):
+        return []  # A cluster without a ring needs no owners.
+    if ring is None:
+        return [Finding("too-few-owners", "No node reports a ring", subcode="owners-unknown")]
+    quorum = max(assessment.read_quorum, assessment.write_quorum)
+    if assessment.is_external and not traits_of(nodes).checks_quorum:
+        return _too_few_replicas(assessment, ring, max(quorum, 1))
+    if not quorum:
+        return []
+    if ring.led or assessment.architecture != "masterless":
+        return _too_few_replicas(assessment, ring, quorum)
+    return _too_few_nodes(assessment) or _unreadable_partitions(assessment, ring)
+
+
+def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> list[Finding]:
+    """Check a cluster in which no fallback node replaces an owner."""
+    count = sum(assessment.replica_counts[:quorum])
+    count -= len(assessment.started_empty & assessment.unreachable)
+    if not count:
+        return []
+    has_one_replica = assessment.architecture in ("single", "primary")
+    if count == ring.partitions and has_one_replica:
+        impact = "No key has a reachable replica"
+    elif count == ring.partitions:
+        impact = "No key has enough replicas for a quorum"
+    elif has_one_replica:
+        impact = f"{_share_of_keys(count, ring)} have no reachable replica"
+    else:
+        impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
+    return [Finding("too-few-owners", impact, subcode="below-quorum")]
+
+
+def _too_few_nodes(assessment: Assessment) -> list[Finding]:
+    """Check that one side has enough nodes for a sloppy quorum."""
+    reads, writes = assessment.read_quorum, assessment.write_quorum
+    reachable = max((len(side.nodes) for side in assessment.sides), default=0)
+    if reachable < min(reads, writes):
+        impact, subcode = "All reads and writes fail", "keys-refused"
+    elif reachable < reads:
+        impact, subcode = "All reads fail", "reads-refused"
+    elif reachable < writes:
+        impact, subcode = "All writes fail", "writes-refused"
+    else:
+        return []
+    cause = (
+        f"the quorum is {max(reads, writes)} nodes, and {counted(reachable, 'is', 'are')} reachable"
+    )
+    return [Finding("too-few-owners", impact, cause, subcode=subcode)]
+
+
+def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Finding]:
+    unreadable = assessment.unreadable - (assessment.started_empty & assessment.unreachable)
+    transferring, overdue = _transferring_and_overdue_partitions(assessment)
+    lasting = assessment.unreachable | overdue
+    if assessment.is_split:
+        lasting |= unreadable - transferring
+    unreadable &= lasting
+    if not unreadable:
+        return []
+    impact = f"{_share_of_keys(len(unreadable), ring)} cannot be read"
+    if len(unreadable) == ring.partitions:
+        impact = "No key can be read"
+    if unreadable <= assessment.unreachable:
+        subcode, cause = "owners-down", "no replica is available"
+    elif assessment.is_split:
+        subcode, cause = "owners-down", "no side has a read quorum for them"
+    elif assessment.refusing:
+        subcode, cause = "owners-cannot-copy", ""  # The alarm about the disks reports the cause.
+    else:
+        subcode, cause = "owners-copying", "too many replicas are being transferred"
+    return [Finding("too-few-owners", impact, cause, subcode=subcode)]
+
+
+def _transferring_and_overdue_partitions(assessment: Assessment) -> tuple[set[int], set[int]]:
+    """Return the partitions that a node is receiving, and those of them that are taking too long."""
+    transferring: set[int] = set()
+    overdue: set[int] = set()
+    for node in assessment.live_nodes:
+        transferring.update(node.filling_partitions)
+        began = max(node.started_at, node.ring_changed_at)
+        if began < assessment.now - COPYING_US or node.name in assessment.refusing:
+            overdue.update(node.filling_partitions)
+    return transferring, overdue
+
+
+def _share_of_keys(partitions: int, ring: RingTable) -> str:
+    return f"About {max(1, round(100 * partitions / ring.partitions))} % of keys"
+
+
+def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
+    """Report the worst named ring of an external system if one of its ranges has no quorum."""
+    view, now = assessment.view, assessment.now
+    if not view.observed.rings or traits_of(view.nodes).checks_quorum:
+        return
+    states = [(ring, ring_availability(view, now, ring.layout)) for ring in view.observed.rings]
+    ring, state = max(states, key=lambda pair: pair[1].critical.fraction)
+    if not state.critical.ranges:
+        return
+    missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
+    impact = f"{percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
+    nodes = sorted_nodes(state.down)
+    yield Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)

@@ -1,0 +1,182 @@
+"""Reports the failures of nodes and the progress of their recovery.
+
+Only reported facts are stated: "no write lost" requires an audit, and "killed" requires a report
+from the fault injector. Without that report, a node is only silent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import Incident
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tui.status.health.incidents import down_since_first_poll, has_failed_again, incident_findings
+from tui.status.health.statements import (
+    drop_none,
+    info_finding,
+    pending_hints_finding,
+    sorted_nodes,
+)
+from tui.status.state.agreement import MemberViews
+from tui.status.state.assessment import Assessment
+from tui.status.state.system import LINKS_MISSING, dead_node_label, nodes_reported_by_adapter
+from tui.status.text.incident_summary import incident_state_label
+from tui.view.format import counted, duration, with_verb
+from tui.view.model import ClusterView
+
+RECOVERED_US: Final = 10_000_000
+"""Microseconds for which the verdict mentions a finished incident, unless something newer happens.
+"""
+
+
+def check_failures(assessment: Assessment) -> list[Finding]:
+    """Describe the open incidents or, if there is none, the one that has just ended."""
+    if _is_explained_by_adapter(assessment):
+        count = counted(len(assessment.membership.observers), "node is", "nodes are")
+        return [info_finding("nodes-answering", f"{count} reachable")]
+    incidents = _incidents_to_report(assessment)
+    if not incidents:
+        return []
+    if len(incidents) > 1:
+        hints = pending_hints_finding(sum(assessment.hints.values()))
+        return drop_none(_several_failures_finding(assessment, incidents), hints)
+    return incident_findings(
+        assessment.view, assessment.now, assessment.membership, incidents[0], assessment.down
+    )
+
+
+def _is_explained_by_adapter(assessment: Assessment) -> bool:
+    """Return whether the only absent nodes lack a link or have never responded. The adapter reports
+    such nodes, and they haven't failed while they were observed.
+    """
+    view = assessment.view
+    unlinked = nodes_reported_by_adapter(view, LINKS_MISSING)
+    explained = unlinked.intersection(assessment.membership.observers)
+    for name in nodes_reported_by_adapter(view, "member-away"):
+        if name in view.nodes and not view.nodes[name].reported_at:
+            explained.add(name)
+    if assessment.is_split or not (unlinked or explained):
+        return False
+    return all(incident.subject in explained for incident in assessment.open_incidents)
+
+
+def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
+    if assessment.is_split:
+        return []  # Each side has its own opinion, so only the members' states are reported.
+    if assessment.open_incidents:
+        # A node's own failure comes before a split that is healed.
+        failures = [incident for incident in assessment.open_incidents if not incident.sides]
+        return failures or assessment.open_incidents[-1:]
+    incidents = assessment.view.incidents
+    if incidents and _has_just_recovered(assessment, incidents[-1]):
+        return [_choose_incident_to_report(assessment.view, incidents[-1])]
+    return []
+
+
+def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
+    """Return whether an incident ended recently, nothing has changed since, and requests succeed."""
+    if (
+        not 0 <= assessment.now - incident.ended < RECOVERED_US
+        or not assessment.membership.all_agree
+    ):
+        return False
+    if incident.missing_partitions:
+        return False
+    if not assessment.is_external and not assessment.is_fully_served:
+        return False
+    for node in assessment.live_nodes:
+        if node.filling or any(belief.since > incident.ended for belief in node.beliefs.values()):
+            return False
+    return True
+
+
+def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
+    """Choose which of several overlapping incidents to report. The choice is the last injected
+    fault or, if there is none, the incident with the most hints.
+
+    Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
+    end together with that node's own incident.
+    """
+    at_once = [
+        i for i in view.incidents if i.returned and i.began <= last.ended and i.ended >= last.began
+    ]
+    return max(
+        [last, *at_once],
+        key=lambda i: (
+            i.began if i.fault else 0,
+            i.stage("returned").count + i.stage("hints").count,
+        ),
+    )
+
+
+def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incident]) -> Finding:
+    view = assessment.view
+    by_state: dict[str, list[NodeId]] = {}
+    away: list[Incident] = []
+    sentences: list[str] = []
+    for incident in incidents:
+        state = incident_state_label(incident)
+        if has_failed_again(view, incident, assessment.down):
+            state = "down again"
+            away.append(incident)
+        elif _is_back(assessment.membership, incident):
+            sentences.append(_rejoin_text(assessment.now, incident))
+        else:
+            away.append(incident)
+        if state == "dead":
+            state = dead_node_label(view.nodes.get(incident.subject))
+        by_state.setdefault(state, []).append(incident.subject)
+
+    subcode = "all-back"
+    if away:
+        subcode = "away"
+        sentences.insert(0, _downtimes_text(assessment, away))
+    text = "; ".join(sentences)
+    impact = f"{len(away)} nodes are down" if len(away) > 1 else text
+    short = "; ".join(
+        f"{with_verb(sorted_nodes(names), 'is', 'are')} {state}"
+        for state, names in by_state.items()
+    )
+    subjects = [incident.subject for incident in incidents]
+    return replace(
+        info_finding("several-failed", impact, short, subcode=subcode, nodes=subjects), summary=text
+    )
+
+
+def _is_back(membership: MemberViews, incident: Incident) -> bool:
+    """Return whether a node has rejoined, or is running and only outdated gossip marks it as dead."""
+    if incident.stage("back").ended:
+        return True
+    accusers = membership.suspicions.get(incident.subject)
+    if accusers is None:
+        return False
+    return not accusers or bool(incident.stage("dead").began)
+
+
+def _downtimes_text(assessment: Assessment, incidents: list[Incident]) -> str:
+    """Describe how long each node has been down, as far as that is known."""
+    items: list[str] = []
+    for incident in incidents:
+        if has_failed_again(assessment.view, incident, assessment.down):
+            verb, period = "is", " again"
+        elif down_since_first_poll(assessment.view, incident):
+            verb, period = "is", ""
+        else:
+            verb, period = "has been", f" for {duration(assessment.now - incident.began)}"
+        if len(incidents) == 1:
+            return f"{incident.subject} {verb} down{period}"
+        items.append(f"{incident.subject}{period}")
+    return f"{len(incidents)} nodes are down: {', '.join(items)}"
+
+
+def _rejoin_text(now: int, incident: Incident) -> str:
+    rejoined_at = incident.stage("back").ended
+    if not rejoined_at:
+        return f"{incident.subject} is rejoining"
+    if now - rejoined_at < 1_000:
+        return f"{incident.subject} has just rejoined"
+    return f"{incident.subject} rejoined {duration(now - rejoined_at)} ago"

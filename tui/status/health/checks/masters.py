@@ -1,0 +1,266 @@
+"""Checks the architectures with a master: which node leads, and which writes were discarded."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from tui.status.health.checks.voters import blocked_election_finding
+from tui.status.health.statements import drop_none, info_finding
+from tui.status.state.agreement import MemberViews, is_live
+from tui.status.state.assessment import Assessment
+from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
+from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
+from tui.view.model import ClusterView
+
+FOUNDING_US: Final = 1_000_000
+"""Minimum duration of a term as master, in microseconds. Shorter terms belong to founding nodes
+that had not connected yet, and are ignored.
+"""
+RECENT_CHANGE_US: Final = 15_000_000
+"""Microseconds for which the verdict mentions a new master or discarded writes."""
+WRITE_RESULTS_US: Final = 5_000_000
+"""Length in microseconds of the period over which the verdict counts successful writes."""
+MIN_WRITE_RESULTS: Final = 5
+QUEUE_LONG: Final = 8
+"""Minimum length of the master's request queue that the verdict mentions."""
+
+
+def check_master(assessment: Assessment) -> Iterator[Finding]:
+    """Check that exactly one node acts as master, and that all live nodes follow it."""
+    view, now, masters = assessment.view, assessment.now, assessment.masters
+    if assessment.architecture == "masterless":
+        return
+    if assessment.has_agreed_master:
+        if not assessment.is_split:
+            yield from _agreed_master_findings(assessment, masters[0])
+        return
+
+    blocked = blocked_election_finding(view, assessment.membership, now)
+    impact = "Not all nodes follow one master"
+    yield blocked or Finding("no-master", impact, nodes=masters, subcode="not-followed")
+    if len(masters) > 1:
+        yield _several_masters_finding(assessment)
+        yield _followers_finding(assessment)
+    elif masters:
+        yield from _partly_followed_findings(assessment, masters[0])
+    elif assessment.has_fixed_master:
+        yield _irreplaceable_master_finding(assessment)
+    elif view.court.terms or not blocked:
+        yield from _vacancy_findings(assessment)
+
+
+def term_suffix(view: ClusterView, master: NodeId) -> str:
+    """Return " (term 2)", or an empty string in an architecture without terms."""
+    term = view.nodes[master].rule.term
+    return f" (term {term})" if term else ""
+
+
+# --- one master ----------------------------------------------------------------------------------
+
+
+def _agreed_master_findings(assessment: Assessment, master: NodeId) -> Iterator[Finding]:
+    view = assessment.view
+    yield from _master_change_findings(assessment, master)
+    queue = view.nodes[master].queue
+    if queue >= QUEUE_LONG:
+        text = f"{counted(queue, 'request is', 'requests are')} queued on {master}"
+        yield info_finding("master-queue", text, nodes=[master])
+    if assessment.is_calm:
+        yield from drop_none(agreed_master_finding(view, assessment.now, assessment.membership))
+
+
+def agreed_master_finding(view: ClusterView, now: int, membership: MemberViews) -> Finding | None:
+    """Return a message that says how many nodes agree on the master.
+
+    Return None unless there are several live nodes and exactly one master.
+    """
+    live, masters = membership.observers, leaders(view, now)
+    if len(masters) != 1 or len(live) == 1:
+        return None
+    master = masters[0]
+    agreeing = 1 + len(followers(view, now, master))
+    share, subcode = f"{agreeing} of {len(live)}", "some"
+    if agreeing == len(live):
+        share, subcode = str(agreeing), "all"
+    short = f"{share} nodes agree on master {master}"
+    return info_finding(
+        "master-agreed", short + term_suffix(view, master), short, subcode=subcode, nodes=[master]
+    )
+
+
+def _master_change_findings(assessment: Assessment, master: NodeId) -> Iterator[Finding]:
+    """Describe a recent change of master, unless the cluster has recovered since."""
+    view = assessment.view
+    began, last = leading_since(view, master), last_ended_master_term(view)
+    if last is None or not began or assessment.now - began > RECENT_CHANGE_US:
+        return
+    if last.node == master or last.ended - last.began < FOUNDING_US:
+        return
+    if assessment.is_calm and any(incident.ended > began for incident in view.incidents):
+        return
+    detail = f"while {last.node} was still master"
+    if began > last.ended:
+        detail = f"{duration(began - last.ended)} after {last.node}"
+    failed = 0
+    for counts in view.court.operation_counts:
+        if last.ended < counts.at <= began:
+            failed += counts.tried - counts.succeeded
+    if failed:
+        detail += f"; {counted(failed, 'write')} failed meanwhile"
+    text = (
+        f"{master} became master {duration(assessment.now - began)} ago{term_suffix(view, master)}"
+    )
+    short = f"{master} is the new master"
+    yield info_finding("master-changed", text, short, detail=detail, nodes=[master, last.node])
+    if count := len(followers(view, assessment.now, master)):
+        yield info_finding(
+            "followers",
+            f"{counted(count, 'node follows', 'nodes follow')} {master}",
+            subcode="count",
+        )
+
+
+def _partly_followed_findings(assessment: Assessment, master: NodeId) -> Iterator[Finding]:
+    names = [
+        node.name for node in assessment.live_nodes if node.name != master and not node.rule.master
+    ]
+    if names:
+        short = f"{with_verb(names, 'has', 'have')} no master"
+        text = f"{short} and {singular_or_plural(names, 'rejects', 'reject')} all requests"
+        yield info_finding("master-missing", text, short, subcode="unknown-to-some", nodes=names)
+    if not assessment.is_split:
+        yield from drop_none(
+            agreed_master_finding(assessment.view, assessment.now, assessment.membership)
+        )
+
+
+# --- several masters -----------------------------------------------------------------------------
+
+
+def _several_masters_finding(assessment: Assessment) -> Finding:
+    view, masters = assessment.view, assessment.masters
+    since = [leading_since(view, name) for name in masters]
+    age = ""
+    if all(since):
+        age = f" for {duration(assessment.now - max(since))}"
+    count, quantifier = str(len(masters)), "all"
+    if len(masters) == 2:
+        count, quantifier = "Two", "both"
+    if assessment.architecture == "majority":
+        top = max(masters, key=lambda name: view.nodes[name].rule.term)
+        text = f"{joined(masters)} have claimed to be master{age}; only {top}{term_suffix(view, top)} can commit"
+        short = f"{count} nodes claim to be master; only {top} can commit"
+        return info_finding("several-masters", text, short, subcode="one-commits", nodes=masters)
+    text = f"{count} masters{age}: {joined(masters)} {quantifier} accept writes"
+    short = f"{joined(masters)} {quantifier} act as master and accept writes"
+    return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
+
+
+def _followers_finding(assessment: Assessment) -> Finding:
+    parts: list[str] = []
+    for master in assessment.masters:
+        if led := followers(assessment.view, assessment.now, master):
+            parts.append(f"{with_verb(led, 'follows', 'follow')} {master}")
+        else:
+            parts.append(f"{master} has no followers")
+    return info_finding("followers", "; ".join(parts))
+
+
+# --- no master -----------------------------------------------------------------------------------
+
+
+def _alive_text(assessment: Assessment) -> str:
+    return f"{counted(len(assessment.membership.observers), 'node is', 'nodes are')} alive"
+
+
+def _irreplaceable_master_finding(assessment: Assessment) -> Finding:
+    view = assessment.view
+    named = (node.rule.master for node in view.nodes.values() if node.rule.master)
+    master = next(named, NodeId("the master"))
+    text = short = (
+        f"{master} {_absence_reason(assessment, master)}, and no other node can be master"
+    )
+    last = last_ended_master_term(view)
+    for results in write_success_findings(assessment, last.ended if last else 0):
+        text += f". {results.impact}"
+    text += f"; {_alive_text(assessment)}"
+    return info_finding("master-missing", text, short, subcode="irreplaceable", nodes=[master])
+
+
+def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
+    """Describe a cluster without a master, in which another node can take over."""
+    view, alive = assessment.view, _alive_text(assessment)
+    if not view.court.terms and not assessment.down and not assessment.is_split:
+        text, short = f"{alive}, but no master is elected yet", "No master is elected yet"
+        yield info_finding("master-missing", text, short, subcode="not-elected-yet")
+        return
+    since, age, cause = 0, "", "no node was elected"
+    nodes: list[NodeId] = []
+    if last := last_ended_master_term(view):
+        since, age = last.ended, f" for {duration(assessment.now - last.ended)}"
+        cause, nodes = f"{last.node} {_absence_reason(assessment, last.node)}", [last.node]
+    if len(assessment.membership.observers) < assessment.write_quorum:
+        cause = f"{alive}, and {assessment.write_quorum} are needed"
+        text = f"No quorum{age}: {cause}. All requests are rejected"
+        yield info_finding("master-missing", text, f"No quorum: {cause}", subcode="no-majority")
+        return
+    text = f"No master{age}: {cause}"
+    if assessment.architecture == "failover":
+        text += ", and failover is pending"
+    elif any(side.service == "no-master" for side in assessment.sides):
+        text += ", and an election is pending"
+    yield info_finding(
+        "master-missing", text, f"No master: {cause}", subcode="electing", nodes=nodes
+    )
+    yield from write_success_findings(assessment, since)
+
+
+def _absence_reason(assessment: Assessment, name: NodeId) -> str:
+    """Return a phrase that explains why a former master no longer leads, such as "is paused"."""
+    node = assessment.view.nodes.get(name)
+    if node is None:
+        return "is unknown"
+    if node.process == "gone":
+        return "is dead"
+    if node.process == "paused":
+        return "is paused"
+    if is_live(node, assessment.now):
+        return "stepped down"
+    state = assessment.membership.majority_state(name)
+    return "is dead" if state in (MemberState.DEAD, MemberState.REMOVED) else "is silent"
+
+
+# --- writes --------------------------------------------------------------------------------------
+
+
+def write_success_findings(assessment: Assessment, since_us: int) -> Iterator[Finding]:
+    """State how many of the workload's recent writes succeeded, if enough began after `since_us`."""
+    after = max(since_us, assessment.now - WRITE_RESULTS_US)
+    tried = succeeded = 0
+    for counts in assessment.view.court.operation_counts:
+        if counts.began >= after:
+            tried += counts.tried
+            succeeded += counts.succeeded
+    if tried >= MIN_WRITE_RESULTS:
+        yield info_finding("client-answers", f"{succeeded} of the last {tried} writes succeeded")
+
+
+def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
+    """Report the writes that nodes have recently discarded to follow another master."""
+    noun, subcode = "uncommitted write", "unproven"
+    if assessment.discarded_writes:
+        noun, subcode = "acknowledged write", "acknowledged"
+    by_master: dict[NodeId, Counter[NodeId]] = {}
+    for discard in assessment.view.court.discards:
+        if assessment.now - discard.at < RECENT_CHANGE_US:
+            by_master.setdefault(discard.master, Counter())[discard.node] += discard.count
+    for master, counts in by_master.items():
+        short = f"{joined(list(counts))} discarded {counted(counts.total(), noun)}"
+        text = f"{short} to follow {master}"
+        yield info_finding(
+            "writes-discarded", text, short, subcode=subcode, nodes=[*counts, master]
+        )

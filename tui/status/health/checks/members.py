@@ -1,0 +1,217 @@
+"""Checks each member: its state, its HTTP API, its reports, its drain and its clock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.node_clocks import clock_skew_or_zero_us
+from cluster.api.http_client import HANGS, REFUSES
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from tui.status.health.silent_nodes import silent_nodes_finding
+from tui.status.health.statements import info_finding
+from tui.status.state.agreement import MemberViews, is_live, is_node_monitored, member_agreement
+from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import node_state, node_states
+from tui.status.state.system import LINKS_MISSING, is_locally_managed, nodes_reported_by_adapter
+from tui.status.text.event_log import clock_skew_text
+from tui.view.format import joined, singular_or_plural, with_verb
+from tui.view.model import ClusterView
+
+UNHEALTHY_STATES: Final = frozenset(
+    ("refusing", "suspect", "dead", "removed", "gone", "paused", "silent")
+)
+"""States of a member that is unhealthy but has not left the cluster."""
+
+
+def check_member_states(assessment: Assessment) -> Iterator[Finding]:
+    """Report the absent members, with one alarm for each state."""
+    view, now = assessment.view, assessment.now
+    for state, names in unhealthy_nodes_by_state(view, now).items():
+        if state == "refusing":
+            continue  # The member is present, and `check_disks` reports it.
+        label = state
+        hung = [node_state(view, name, now).hung for name in names]
+        if all(hung):
+            label = "paused or hung"
+        elif any(hung):
+            label = "dead or hung"
+        summary = short = member_state_text(label, names, max_names=5)
+        if state == "cut-off":
+            short = f"{with_verb(names, 'is', 'are')} cut off"
+        elif state == "removed":
+            summary = short = f"{with_verb(names, 'is', 'are')} still down"
+        alarm = Finding(
+            "member-away",
+            member_state_text(label, names),
+            nodes=tuple(names),
+            subcode=state,
+            summary=summary,
+            short=short,
+        )
+        yield _with_next_step(assessment, alarm)
+
+
+def _with_next_step(assessment: Assessment, alarm: Finding) -> Finding:
+    """Add the step that brings back the absent members of an external system."""
+    view = assessment.view
+    if is_locally_managed(view):
+        steps: list[str] = []
+        for process, verb in (("paused", "resume"), ("gone", "start")):
+            if names := [name for name in alarm.nodes if view.nodes[name].process == process]:
+                steps.append(f"{verb} {joined(names)}")
+        return replace(alarm, next_step=" and ".join(steps))
+    is_explained = any(finding.alarm for finding in view.adapter_findings)
+    if alarm.subcode != "dead" or not assessment.is_external or is_explained:
+        return alarm
+    # A stopped process, a paused one and a blocked link look alike from here.
+    first_step = f"check the process and the log of {joined(alarm.nodes)}"
+    step = f"{first_step}; if the process is running, test the connection from a peer"
+    return replace(alarm, next_step=step, first_step=first_step)
+
+
+def member_state_text(state: str, names: list[NodeId], max_names: int | None = None) -> str:
+    """Describe members that share an unhealthy state, without a final period."""
+    max_names = max_names or len(names)
+    subject = with_verb(names, "is", "are", max_names)
+    if state in ("cut-off", "cut off"):
+        pronoun = singular_or_plural(names, "it", "them")
+        return f"{subject} running, but the other nodes cannot reach {pronoun}"
+    if state == "refusing":
+        disks = singular_or_plural(names, "its disk rejects", "their disks reject")
+        return f"{joined(names, max_names)} cannot store writes: {disks} them"
+    if state == "gone":
+        return f"{subject} down"
+    return f"{subject} {state}"
+
+
+def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+    """Group the unhealthy members by their state: "cut-off" or one of `UNHEALTHY_STATES`."""
+    membership = member_agreement(view, now)
+    explained = nodes_reported_by_adapter(view, "member-away")
+    explained.update(nodes_with_failing_api(view, membership))
+    # These nodes respond to polls, and only a connection between them is missing.
+    explained |= nodes_reported_by_adapter(view, LINKS_MISSING).intersection(membership.observers)
+    by_state: dict[str, list[NodeId]] = {}
+    for name, state in node_states(view, now).items():
+        if state.word not in UNHEALTHY_STATES:
+            continue
+        if state.word in ("silent", "dead") and name in explained:
+            continue
+        by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
+    return by_state
+
+
+def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
+    view, membership = assessment.view, assessment.membership
+    names = nodes_with_failing_api(view, membership)
+    if not names:
+        return
+    impact, cause = _api_impact_and_cause(view, names, len(names))
+    short, _ = _api_impact_and_cause(view, names)
+    summary = failing_apis_text(view, names)
+    others = [name for name in membership.observers if name not in names]
+    if others and assessment.is_fully_served:
+        summary += f"; {with_verb(others, 'is', 'are')} available"
+    yield Finding(
+        "member-away",
+        impact,
+        cause,
+        tuple(names),
+        subcode="http-fails",
+        summary=summary,
+        short=short,
+    )
+
+
+def nodes_with_failing_api(view: ClusterView, membership: MemberViews) -> list[NodeId]:
+    """Return the masterless nodes that are alive but whose HTTP API is failing."""
+    return [
+        name
+        for name, node in view.nodes.items()
+        if node.window_fails
+        and membership.majority_state(name) is MemberState.ALIVE
+        and node.process not in ("gone", "paused")
+    ]
+
+
+def failing_apis_text(view: ClusterView, names: list[NodeId], max_names: int = 5) -> str:
+    """Describe nodes whose HTTP APIs fail, without a final period.
+
+    If there are more than `max_names` nodes, they are counted instead of listed.
+    """
+    return ": ".join(_api_impact_and_cause(view, names, max_names))
+
+
+def _api_impact_and_cause(
+    view: ClusterView, names: list[NodeId], max_names: int = 5
+) -> tuple[str, str]:
+    """Return the impact and the cause of failing HTTP APIs."""
+    failures = {view.nodes[name].window_fails for name in names}
+    if len(names) == 1:
+        symptom = api_failure_text(failures.pop())
+        return f"{names[0]} is not serving clients", f"its HTTP API {symptom}"
+    symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
+    return f"{joined(names, max_names)} are not serving clients", f"their HTTP APIs {symptom}"
+
+
+def api_failure_text(failure_code: str) -> str:
+    """Return the display text for a stored value of `NodeView.window_fails`."""
+    texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
+    return texts.get(failure_code, failure_code)
+
+
+def check_silent_members(assessment: Assessment) -> Iterator[Finding]:
+    """Report the members that send no reports, although their peers consider them alive."""
+    view, membership = assessment.view, assessment.membership
+    if not assessment.is_calm or not membership.all_agree:
+        return
+    silent: list[NodeId] = []
+    stopped: list[NodeId] = []
+    for name, node in view.nodes.items():
+        if (
+            is_live(node, assessment.now)
+            or membership.majority_state(name) is not MemberState.ALIVE
+        ):
+            continue
+        if is_node_monitored(view, name):
+            silent.append(name)
+        elif node.process in ("gone", "paused"):
+            stopped.append(name)
+    if silent:
+        yield silent_nodes_finding(view, assessment.now, membership, silent)
+    if stopped:
+        short = f"{with_verb(stopped, 'has', 'have')} stopped"
+        text = f"{short}, and no sampled node has noticed yet"
+        yield info_finding("node-silent", text, short, subcode="unsampled", nodes=stopped)
+
+
+def check_drains(assessment: Assessment) -> Iterator[Finding]:
+    """Report each node that is transferring its partitions to other nodes."""
+    membership = assessment.membership
+    for name in membership.observers:
+        drain = assessment.view.nodes[name].drain
+        if drain is None or drain.done or membership.majority_state(name) is not MemberState.ALIVE:
+            continue
+        text, subcode = f"{name} is being drained", "staying"
+        if drain.leaving:
+            text, subcode = f"{name} is leaving", "leaving"
+        detail = drain.waiting_on and f"and is waiting for {drain.waiting_on}"
+        yield info_finding("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
+
+
+def check_clocks(assessment: Assessment) -> Iterator[Finding]:
+    """Report each skewed clock. If most nodes have the same offset, the local clock is wrong."""
+    nodes = assessment.view.nodes
+    offsets = {name: nodes[name].clock_ahead_us for name in assessment.membership.observers}
+    median = sorted(offsets.values())[len(offsets) // 2]
+    if median:
+        text = clock_skew_text("This computer's", -median).text
+        yield info_finding("clock-skew", text, subcode="local")
+    for name, offset in offsets.items():
+        if clock_skew_or_zero_us(offset, median):
+            text = clock_skew_text(f"{name}'s", offset - median).text
+            yield info_finding("clock-skew", text, subcode="node", nodes=[name])

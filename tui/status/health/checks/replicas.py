@@ -1,0 +1,152 @@
+"""Reports how many replicas hold the data, and which transfers are running."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from tui.status.health.incidents import partition_transfers_finding
+from tui.status.health.statements import info_finding
+from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import ReplicaShortfall, masters_without_replica, replica_shortfall
+from tui.status.state.placement import partitions_by_node
+from tui.status.state.system import nodes_not_replicating
+from tui.view.format import capitalized, counted, format_ring_share, joined, with_verb
+from tui.view.model import ClusterView, NodeView
+
+_NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
+
+
+def check_replicas(assessment: Assessment) -> list[Finding]:
+    view, ring = assessment.view, assessment.ring
+    if ring is None:
+        return []
+    if assessment.architecture != "masterless":
+        return [_replica_layout_finding(assessment, ring)]
+    if assessment.is_split:
+        # The replicas on another side still exist, so a count would suggest a loss.
+        if not assessment.health.divided:
+            return []
+        text = f"The split divides {format_ring_share(ring, assessment.health.divided)}"
+        return [info_finding("replicas-reduced", text, subcode="divided")]
+    shortfall = replica_shortfall(ring, assessment.replicas)
+    if view.observed.skipped_checks and (shortfall is None or assessment.is_calm):
+        return []  # The count would be a guess.
+    if shortfall is None:
+        return [_full_replication_finding(ring)]
+    if shortfall.have and _is_rebalancing(assessment, ring):
+        return []
+    return [_shortfall_finding(assessment, ring, shortfall)]
+
+
+def check_transfers(assessment: Assessment) -> Iterator[Finding]:
+    """Report the transfers that aren't part of the recovery from a failure."""
+    if receivers := _receiving_nodes(assessment):
+        yield partition_transfers_finding(receivers)
+
+
+def check_returning_data(assessment: Assessment) -> Iterator[Finding]:
+    if assessment.returning:
+        text = f"Earlier writes to {counted(len(assessment.returning), 'partition')} are being copied back"
+        yield info_finding("partitions-copying", text, subcode="returning")
+
+
+def _receiving_nodes(assessment: Assessment) -> list[NodeView]:
+    if not assessment.is_calm:
+        return []
+    stalled = nodes_not_replicating(assessment.view)
+    return [node for node in assessment.live_nodes if node.filling and node.name not in stalled]
+
+
+def _is_rebalancing(assessment: Assessment, ring: RingTable) -> bool:
+    """Return whether replicas are missing only because they are moving."""
+    return bool(_receiving_nodes(assessment)) and not _absent_owners(assessment, ring)
+
+
+def _absent_owners(assessment: Assessment, ring: RingTable) -> list[NodeId]:
+    return [name for name in ring.members if assessment.side_of(name) is None]
+
+
+def _shortfall_finding(
+    assessment: Assessment, ring: RingTable, shortfall: ReplicaShortfall
+) -> Finding:
+    count, have, wanted = shortfall
+    noun = "node" if ring.led else "replica"  # "Replica" would exclude a partition's master.
+    share = capitalized(format_ring_share(ring, count))
+    has, lacks = "have", "lack"
+    if count == 1 and not ring.slots:
+        has, lacks = "has", "lacks"
+    if not have:
+        return info_finding(
+            "replicas-reduced", f"{share} {lacks} a reachable {noun}", subcode="none-left"
+        )
+    remaining = f"{have} of {wanted} {noun}s"
+    if have < wanted - 1:
+        subcode, text = "several-missing", f"{share} {has} {remaining} left"
+    elif count == ring.partitions:
+        subcode, text = "one-missing", f"Every key still has {remaining}"
+    else:
+        subcode, text = "one-missing", f"{share} {has} {remaining}"
+    short = ""
+    if 0 < assessment.write_quorum <= have and _latest_writes_succeeded(assessment.view):
+        short = f"Writes still succeed with {have} of {wanted} replicas"
+    return info_finding("replicas-reduced", text, short, subcode=subcode)
+
+
+def _latest_writes_succeeded(view: ClusterView) -> bool:
+    return view.load is not None and view.load.successes > 0 and not view.load_failed
+
+
+def _full_replication_finding(ring: RingTable) -> Finding:
+    """Return the status message for a ring whose replicas are all available."""
+    sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
+    if sizes == [1]:
+        return info_finding(
+            "replicas-available", "Every key is stored on a single node", subcode="one-owner"
+        )
+    if alone := masters_without_replica(ring):
+        short = f"{with_verb(alone, 'has', 'have')} no replica"
+        text = f"Every key has a master; {short}"
+        return info_finding("replicas-available", text, short, subcode="no-replica", nodes=alone)
+    most = sizes[-1]
+    if ring.led:
+        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else most
+        return info_finding("replicas-available", f"Every key is replicated on {count} nodes")
+    short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
+    return info_finding("replicas-available", f"Every key has {most} of {most} replicas", short)
+
+
+def _replica_layout_finding(assessment: Assessment, ring: RingTable) -> Finding:
+    """State where an architecture with a master stores its data."""
+    absent = _absent_owners(assessment, ring)
+    if assessment.architecture == "single":
+        text = f"All data is stored only on {ring.members[0]}"
+        if absent:
+            text += "'s disk"
+        return info_finding("replica-layout", text, subcode="single", nodes=ring.members)
+    if assessment.architecture == "primary":
+        return _worker_layout_finding(assessment, ring, absent)
+    total = len({*ring.members, *assessment.down})
+    up = f"{len(ring.members) - len(absent)} of {total} replicas are up"
+    if assessment.architecture == "failover":
+        text = f"{up}; replication is asynchronous"
+        return info_finding(
+            "replica-layout", text, "Replication is asynchronous", subcode="failover"
+        )
+    text = f"{up}; the quorum is {assessment.write_quorum}"
+    return info_finding("replica-layout", text, up, subcode="majority")
+
+
+def _worker_layout_finding(
+    assessment: Assessment, ring: RingTable, absent: list[NodeId]
+) -> Finding:
+    if not absent:
+        text = f"Keys are spread over {counted(len(ring.members), 'worker')} without replication"
+        return info_finding("replica-layout", text, subcode="primary")
+    count = sum(len(partitions_by_node(ring)[name]) for name in absent)
+    text = f"{count} of {ring.partitions} partitions were stored only on {joined(absent)}"
+    short = f"{len(assessment.unreachable)} partitions are unavailable"
+    return info_finding("replicas-reduced", text, short, subcode="only-copy-lost", nodes=absent)

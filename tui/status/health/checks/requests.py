@@ -1,0 +1,152 @@
+"""Checks the results of requests, and the disks that reject writes.
+
+Gossip cannot detect a full disk, because all nodes stay alive. These findings say that writes fail
+only if that was measured, or if fewer working disks remain than the write quorum. Otherwise a full
+disk only costs replicas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tui.status.health.checks.data import COPYING_US, check_availability
+from tui.status.health.checks.members import member_state_text, unhealthy_nodes_by_state
+from tui.status.health.incidents import request_rate_finding
+from tui.status.health.refusals import SPAN_US, success_rate_if_low
+from tui.status.health.secrets import find_secret_mismatch
+from tui.status.health.statements import drop_none, info_finding
+from tui.status.state.agreement import is_live
+from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import nodes_failing_operations
+from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
+from tui.view.format import joined, singular_or_plural
+from tui.view.model import ClusterView, NodeView
+
+RECENT_FAILURE_US: Final = 5_000_000
+"""Microseconds after an incident during which failed operations are attributed to that incident. It
+matches the period of `RecentOperations.failed_lately`.
+"""
+REASON_MAX: Final = 32
+"""Maximum length of a disk error that the verdict includes."""
+
+
+def check_operations(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes on which many reads and writes fail for no known reason."""
+    nodes = nodes_failing_operations(assessment.view.nodes, assessment.now)
+    if not nodes or _are_failures_explained(assessment, nodes):
+        return
+    share = sum(node.recent.failed for node in nodes) / sum(node.recent.tried for node in nodes)
+    names = tuple(node.name for node in nodes)
+    if share > 0.5:
+        text = f"Most reads and writes fail at {joined(names)}"
+    else:
+        text = f"{100 * share:.0f} % of recent reads and writes failed at {joined(names)}"
+    yield Finding("queries-refused", text, nodes=names, subcode="operations-fail")
+
+
+def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> bool:
+    """Return whether a current or recent problem accounts for the failed operations."""
+    view, now = assessment.view, assessment.now
+    if assessment.is_split or assessment.down or check_availability(assessment):
+        return True
+    if find_secret_mismatch(view, assessment.membership, now):
+        return True
+    if assessment.refusing and lacks_writable_disk_quorum(view, now, assessment.refusing):
+        return True
+    for incident in view.incidents:
+        if max(incident.ended, incident.stage("back").began) > now - RECENT_FAILURE_US:
+            return True
+    if assessment.architecture == "masterless":
+        return _has_new_process(failing, now)
+    if assessment.architecture != "majority" or not assessment.has_agreed_master:
+        return True
+    # Partial failures are normal during an election.
+    is_partial = all(node.recent.failed < node.recent.tried for node in failing)
+    return is_partial or _has_new_process(view.nodes.values(), now)
+
+
+def _has_new_process(nodes: Iterable[NodeView], now: int) -> bool:
+    return any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
+
+
+def check_success_rate(assessment: Assessment) -> Iterator[Finding]:
+    rate = success_rate_if_low(assessment.view, assessment.now)
+    if rate is not None and assessment.architecture == "masterless":
+        text = f"Only {rate} of operations succeeded in {SPAN_US // 1_000_000} s"
+        yield info_finding("few-answered", text)
+
+
+def check_request_rate(assessment: Assessment) -> list[Finding]:
+    if not assessment.is_calm:
+        return []
+    return drop_none(request_rate_finding(assessment.view, assessment.now))
+
+
+def check_disks(assessment: Assessment) -> Iterator[Finding]:
+    """Report the disks that reject writes. A node that is also suspect gets only a notice."""
+    view, now = assessment.view, assessment.now
+    if not assessment.refusing:
+        return
+    names = unhealthy_nodes_by_state(view, now).get("refusing", [])
+    if names:
+        code, impact = "copies-missing", member_state_text("refusing", names)
+        if lacks_writable_disk_quorum(view, now, names):
+            code = "writes-refused"
+            impact = f"Writes fail: {failing_disks_text(names, len(names))} them"
+        text, short = _disk_texts(assessment, names)
+        yield Finding(
+            code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
+        )
+    if others := [name for name in assessment.refusing if name not in names]:
+        text, short = _disk_texts(assessment, others)
+        yield info_finding("disk-refuses-writes", text, short, nodes=others)
+
+
+def _disk_texts(assessment: Assessment, names: list[NodeId]) -> tuple[str, str]:
+    """Return the long and the short description of disks that reject writes."""
+    view, now = assessment.view, assessment.now
+    first = view.nodes[names[0]]
+    cause = disk_error_cause(first.refusal, first.disk_cause)
+    if len(cause) > REASON_MAX:
+        cause = ""
+    if success_rate_if_low(view, now) or lacks_writable_disk_quorum(view, now, names):
+        short = f"Writes fail: {failing_disks_text(names)} them"
+        if cause:
+            return f"{short} ({cause})", short
+        return short, short
+
+    reason = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
+    if has_full_disk(first):
+        reason = singular_or_plural(names, "its disk is full", "their disks are full")
+    elif cause:
+        reason += f": {cause}"
+    short = f"{joined(names)} cannot store writes ({reason})"
+    if not assessment.is_fully_served:
+        return short, short
+    missing = singular_or_plural(names, "a replica", f"up to {len(names)} replicas")
+    return f"{short}; requests succeed, but keys lack {missing}", short
+
+
+def lacks_writable_disk_quorum(
+    view: ClusterView, now: int, rejecting_nodes: Sequence[NodeId]
+) -> bool:
+    """Return whether too few disks accept writes to form a write quorum. `rejecting_nodes` lists the nodes
+    whose disks reject writes.
+    """
+    live = sum(is_live(node, now) for node in view.nodes.values())
+    needed = max((node.write_quorum for node in view.nodes.values()), default=0)
+    return live - len(rejecting_nodes) < needed
+
+
+def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:
+    """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
+    of n1 and n2 reject".
+
+    If there are more than `max_names` nodes, they are counted instead of listed.
+    """
+    if len(names) == 1:
+        return f"{names[0]}'s disk rejects"
+    return f"the disks of {joined(names, max_names)} reject"

@@ -1,0 +1,275 @@
+"""Checks for a network split or a cut link, and reports which requests each side can serve."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final
+
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from tui.status.health.checks.masters import term_suffix, write_success_findings
+from tui.status.health.incidents import down_since_first_poll, one_way_cuts_text, split_sides_text
+from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
+from tui.status.health.statements import info_finding
+from tui.status.state.agreement import MemberViews, NodeGroups
+from tui.status.state.assessment import Assessment, Side
+from tui.status.state.sides import links_cut_one_way
+from tui.status.state.system import engine_info
+from tui.status.text.event_log import fault_text
+from tui.status.text.external_systems import (
+    JOIN_DATA,
+    diverged_data_findings,
+    reconnect_conditions_and_actions,
+    unconnected_nodes_text,
+)
+from tui.view.format import (
+    capitalized,
+    counted,
+    duration,
+    join_spaced,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
+from tui.view.model import LAB, ClusterView
+
+NAMED_MAX: Final = 60
+"""Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
+their distinguishing parts.
+"""
+_SHORT_SPLIT_MAX: Final = 60
+"""Columns that an 80-column dashboard has for the verdict during a split."""
+
+
+def check_split(assessment: Assessment) -> Iterator[Finding]:
+    """Report the sides of a split. The alarm is raised once the sides consider each other dead."""
+    view, now, membership = assessment.view, assessment.now, assessment.membership
+    if mismatch := find_secret_mismatch(view, membership, now):
+        yield mismatch.alarm
+        return
+    if membership.sides:
+        yield _split_alarm(membership.sides)
+    elif impact := unconnected_nodes_text(view, membership.observers):
+        yield Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
+    elif notice := lone_node_secret_mismatch(view, now):
+        yield notice
+    if not assessment.is_split:
+        return
+    groups = tuple(side.nodes for side in assessment.sides)
+    if not _is_detected(membership):
+        yield _undetected_split_finding(view, now, groups)
+        has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
+        if assessment.architecture == "majority" and not has_quorum:
+            yield _total_outage_finding(assessment, list(chain(*groups)))
+        return
+    yield split_sides_finding(view, now, groups)
+    if not assessment.is_external:
+        yield from split_service_findings(assessment)
+
+
+def _is_detected(membership: MemberViews) -> bool:
+    """Return whether one side has declared another dead. A lone node might not do the same."""
+    if membership.sides:
+        return True
+    for name, *others in membership.network_groups:
+        is_accused = not others and name in membership.suspicions
+        if is_accused and membership.majority_state(name) is MemberState.DEAD:
+            return True
+    return False
+
+
+def _split_alarm(sides: NodeGroups) -> Finding:
+    """Return an alarm that names the nodes outside the largest side, or all nodes in a tie."""
+    largest, *others = sides
+    if len(largest) > len(others[0]):
+        minority = tuple(chain(*others))
+        impact = f"{joined(minority, len(minority))} cannot reach the other nodes"
+        return Finding("split", impact, nodes=minority, subcode="minority")
+    impact = f"the sides {' | '.join(map(' '.join, sides))} cannot reach each other"
+    return Finding("split", impact, nodes=tuple(chain(*sides)), subcode="even")
+
+
+def _split_began(view: ClusterView, groups: NodeGroups) -> int | None:
+    """Return the time of the earliest unresolved failure among the nodes of a split, if known."""
+    members = set(chain(*groups))
+    failures = [
+        each
+        for each in view.incidents
+        if not each.ended and (each.sides or each.subject in members)
+    ]
+    if not failures:
+        return None
+    # Nodes that are still unreachable take precedence over nodes that are rejoining.
+    first = min(failures, key=lambda each: (bool(each.stage("back").began), each.began))
+    if down_since_first_poll(view, first):
+        return None
+    return first.began
+
+
+def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
+    text = short = split_sides_text(groups)
+    if began := _split_began(view, groups):
+        text += f" ({duration(now - began)})"
+    subcode = "split"
+    if any(fault.kind in ("partition", "isolate") for fault in view.casebook.lives.faults):
+        subcode = "cut-off"
+    return info_finding("several-failed", text, short, subcode=subcode, nodes=chain(*groups))
+
+
+def split_sides_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
+    state = "is split"
+    if began := _split_began(view, groups):
+        state = f"has been split for {duration(now - began)}"
+    sides = " | ".join(join_spaced(group, 8) for group in groups)
+    if len(sides) > NAMED_MAX:  # Long names are counted, not abbreviated.
+        sides = " | ".join(join_spaced(group, 1) for group in groups)
+    short = split_sides_text(groups)
+    if len(short) > _SHORT_SPLIT_MAX:
+        short = f"The cluster is split into {len(groups)} sides"
+    detail = ""
+    if engine_info(view) is not None and sum(map(len, groups)) == len(view.nodes):
+        detail = "although every node responds to polls"
+    return info_finding(
+        "split-sides", f"The cluster {state}: {sides}", short, nodes=chain(*groups), detail=detail
+    )
+
+
+def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
+    """State which sides accept requests."""
+    accepting: list[NodeId] = []
+    rejecting: list[NodeId] = []
+    for side in assessment.sides:
+        if side.service == "writes":
+            accepting += side.nodes
+        else:
+            rejecting += side.nodes
+    if assessment.architecture == "masterless":
+        yield _quorum_service_finding(assessment, accepting, rejecting)
+        yield from _partial_read_findings(assessment)
+        yield info_finding("no-arbiter", "No node acts as master")
+        return
+    if not accepting:
+        yield _total_outage_finding(assessment, rejecting)
+        return
+    for side in assessment.sides:
+        if side.service == "writes" and side.master is not None:
+            yield _side_master_finding(assessment, side, side.master)
+        else:
+            yield _rejecting_side_finding(assessment, side)
+    yield from write_success_findings(
+        assessment, _split_began(assessment.view, assessment.membership.network_groups) or 0
+    )
+
+
+def _quorum_service_finding(
+    assessment: Assessment, accepting: list[NodeId], rejecting: list[NodeId]
+) -> Finding:
+    if not rejecting:
+        subject = "Both sides" if len(assessment.sides) == 2 else "All sides"
+        return info_finding("split-service", f"{subject} accept writes", subcode="all-write")
+    quorum = assessment.write_quorum
+    operations = "reads and writes"
+    if any(side.readable and not side.writable for side in assessment.sides):
+        operations = "writes"
+    subject = f"{with_verb(rejecting, 'rejects', 'reject')} {operations}"
+    detail = ""
+    if accepting:
+        detail = f"but {with_verb(accepting, 'does', 'do', 8)} not"
+    return info_finding(
+        "split-service",
+        f"{subject} at the default quorum of {quorum}",
+        f"{subject} at quorum {quorum}",
+        subcode="no-quorum",
+        nodes=rejecting,
+        detail=detail,
+        short_detail=detail,
+    )
+
+
+def _partial_read_findings(assessment: Assessment) -> Iterator[Finding]:
+    """Report each side that accepts writes, but lacks the earlier data of some partitions."""
+    for side in assessment.sides:
+        missing = side.holders.count(())
+        if side.service == "writes" and missing:
+            text = f"{with_verb(side.nodes, 'has', 'have')} no replica of {counted(missing, 'partition')}"
+            yield info_finding("split-service", text, subcode="partial-reads", nodes=side.nodes)
+
+
+def _total_outage_finding(assessment: Assessment, nodes: list[NodeId]) -> Finding:
+    missing = "a master"
+    if all(side.service == "no-quorum" for side in assessment.sides):
+        missing = f"a quorum of {assessment.write_quorum}"
+    elif assessment.masters:
+        missing = "a master and a quorum"
+    text = f"All requests fail: no side has {missing}"
+    return info_finding("split-service", text, subcode="none-serves", nodes=nodes)
+
+
+def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> Finding:
+    led = [name for name in side.nodes if name != master]
+    text = f"{master} has no followers"
+    if led:
+        text = f"{master} leads {joined(led, 8)}"
+    return info_finding(
+        "master-leads", text + term_suffix(assessment.view, master), nodes=[master, *led]
+    )
+
+
+def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
+    subject = f"{joined(side.nodes, 8)} ({len(side.nodes)} of {len(assessment.view.nodes)})"
+    has = singular_or_plural(side.nodes, "has", "have")
+    rejects = singular_or_plural(side.nodes, "rejects", "reject")
+    if assessment.has_fixed_master:
+        subcode = "master-unreachable"
+        text = f"{subject} cannot reach {assessment.masters[0]} and {rejects} all requests"
+    elif side.service == "no-quorum":
+        subcode, text = "no-majority", f"{subject} {has} no quorum and {rejects} requests"
+    else:
+        subcode, text = "no-master", f"{subject} {has} no master yet"
+    short = f"{joined(side.nodes, 8)} {rejects} all requests"
+    return info_finding("split-service", text, short, subcode=subcode, nodes=side.nodes)
+
+
+def check_links(assessment: Assessment) -> Iterator[Finding]:
+    """Report a link that is cut one way, or an injected network fault that has no effect yet."""
+    view = assessment.view
+    if cuts := links_cut_one_way(view):
+        detail = "but the other direction works"
+        yield info_finding(
+            "links-cut",
+            one_way_cuts_text(cuts),
+            subcode="one-way",
+            nodes=chain(*cuts),
+            detail=detail,
+            short_detail=detail,
+        )
+        return
+    faults = [each for each in view.casebook.lives.faults if each.kind not in ("kill", "pause")]
+    if not faults or not assessment.is_calm or not assessment.membership.all_agree:
+        return
+    fault = min(faults, key=lambda each: (each.id.node != LAB, each.at))
+    if fault.kind == "partition":
+        side = [name for name in view.nodes if name not in fault.peers]
+        short = f"{join_spaced(side)} cannot reach {join_spaced(fault.peers)}"
+    elif {each.subject for each in faults if each.kind == "loss"} >= view.nodes.keys():
+        short = "Packets are being lost between all nodes"
+    else:
+        short = fault_text(fault.kind, fault.subject, fault.peers)
+    text = f"{short} ({duration(assessment.now - fault.at)})"
+    if not assessment.down:
+        text += "; no node is suspected yet"
+    yield info_finding("links-cut", text, short, subcode=fault.kind)
+
+
+def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:
+    """Report the steps that rejoin the nodes or the databases of an external system."""
+    view = assessment.view
+    if assessment.membership.sides:
+        for condition, action in reconnect_conditions_and_actions(view):
+            yield info_finding(
+                "remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes"
+            )
+    for finding in diverged_data_findings(view):
+        text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
+        yield info_finding("remedy", text, subcode="join-data", nodes=finding.nodes)

@@ -1,0 +1,73 @@
+"""`Rule`, one row of the table of health checks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.values.findings import Finding, Severity
+from tui.names import ScreenName
+from tui.status.state.assessment import Assessment
+from tui.view.format import Tone
+
+Check = Callable[[Assessment], Iterable[Finding]]
+ClusterState = Literal[
+    "NO DATA", "DATA LOSS", "SPLIT BRAIN", "NETWORK SPLIT", "UNAVAILABLE", "DATA AT RISK",
+    "NO QUORUM", "DEGRADED", "STARTING", "UNVERIFIED", "RECOVERING", "HEALTHY",
+]  # fmt: skip
+"""The states of the dashboard's badge. If findings imply several states, the first one wins."""
+
+
+class Rule(Struct, frozen=True):
+    """The declaration of one kind of finding. Only the first four fields are required."""
+
+    name: str
+    """The code, or "code/subcode". A subcode without its own rule follows the rule of its code."""
+    check: Check | None
+    """The function that produces the finding, or None if an adapter or `conclusions` does."""
+    severity: Severity
+    """Any severity but "info" makes the finding an alarm. A warning is reported as critical while
+    requests fail for any reason.
+    """
+    description: str
+    """The explanation in the status reference."""
+    supersedes: tuple[str, ...] = ()
+    """The codes or "code/subcode" names of the findings that this one replaces in the verdict."""
+    subcodes: dict[str, str] = {}
+    """The explanations of the subcodes that have no rule of their own."""
+    state: ClusterState | None = None
+    """The badge. If it is None, an alarm implies DEGRADED, and a notice implies no state."""
+    tone: Tone | None = None
+    """The colour of the verdict. If it is None, the severity decides."""
+    screen: ScreenName | None = None
+    """The screen that explains the findings with this code."""
+
+    per_node: bool = False
+    """Whether the findings that supersede this one must together involve all of its nodes."""
+    needs_reports: bool = True
+    """Whether the check runs only while a node is reporting."""
+    allows_service: bool = False
+    """Whether a cluster counts as serving although the finding's tone isn't good."""
+    blocks_prediction: bool = False
+    """Whether enough running nodes don't guarantee success during an alarm with this code."""
+    fixed_by_restart: bool = False
+    """Whether a rolling restart resolves the alarm, and therefore must not wait for it."""
+
+    shown: Literal["always", "if-room", "after-subject", "if-alone"] = "if-room"
+    """When the verdict includes a notice. "after-subject" is for a sentence that continues the
+    previous finding of its check. An alarm is always included.
+    """
+    dashboard: Literal["long", "short", "news", "omitted"] = "long"
+    """The form on the dashboard. "short" leaves details to the panels. "news" is short too, and
+    precedes the statement that the cluster is serving.
+    """
+
+    @property
+    def code(self) -> str:
+        return self.name.partition("/")[0]
+
+    @property
+    def subcode(self) -> str:
+        return self.name.partition("/")[2]
