@@ -41,7 +41,8 @@ def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterVie
     """Yield the view of a five-node cluster at each step, from the fault until it has recovered."""
     session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=10.0))
     view = ClusterView()
-    orders = {CUT: parse_fault(f"{verb} {subject}"), HEALED: parse_fault(f"{back} {subject}")}
+    repair = back if back == "heal" else f"{back} {subject}"
+    orders = {CUT: parse_fault(f"{verb} {subject}"), HEALED: parse_fault(repair)}
     for at in range(CUT, HEALED + 3 * SECOND, STEP):
         behind = True
         while behind:
