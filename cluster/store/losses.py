@@ -110,7 +110,8 @@ class Losses:
         serial = self._out.now // MS
         if earlier := self._by_partition.get(partition, {}).get(holders):
             serial = max(serial, earlier.serial + 1)
-        self._publish([Loss(partition, holders, serial, needed)])
+        accepted = all(self._is_forgotten(name) for name, _ in holders)
+        self._publish([Loss(partition, holders, serial, needed, accepted=accepted)])
 
     def merge(self, losses: tuple[Loss, ...]) -> None:
         """Merge records from a peer or from this node's disk."""

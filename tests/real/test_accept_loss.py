@@ -47,6 +47,7 @@ def test_status_reports_lost_partitions_until_the_loss_is_accepted() -> None:
         assert accept_loss(address)["partitions"]
         status = run("status", address)
         assert status.returncode == 1
+        assert "--accept-loss" in status.stdout
         assert accept_loss(address, "--yes")["done"]
         assert run("status", address, "--wait", "30").returncode == 0
 
