@@ -166,7 +166,7 @@ class LocalCluster:
         self._run_on_loop(lambda: self._lab.kill(_node_id(node)))
 
     def wipe(self, node: str) -> None:
-        """Kill a node and delete its data directory."""
+        """Kill a node if it is running, and delete its data directory."""
         self._run_on_loop(lambda: self._lab.wipe(_node_id(node)))
 
     def start(self, node: str) -> None:
@@ -194,7 +194,7 @@ class LocalCluster:
                 raise
 
     def add(self) -> str:
-        """Start an additional node, and return its name."""
+        """Start an additional node, and return its name. During a split, it joins the unlisted side."""
         self._run_on_loop(self._lab.add_node)
         return self.nodes[-1]
 

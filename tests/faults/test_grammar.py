@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from urllib.parse import quote_plus
 
 import pytest
@@ -97,6 +99,16 @@ def test_invalid_fault_is_rejected_everywhere(text: str) -> None:
     for read, error in READERS.items():
         with pytest.raises(error):
             read(text)
+
+
+def test_reference_lists_every_verb_with_equivalent_spellings() -> None:
+    page = (Path(__file__).parents[2] / "docs/reference/faults.md").read_text("utf-8")
+    verbs: set[str] = set()
+    for cells in re.findall(r"^\| (`.*) \| [A-Z].*$", page, re.MULTILINE):
+        spellings = re.findall(r"`(.*?)`", cells.replace("\\|", "|"))
+        assert len(set(map(from_inject, spellings))) == 1, spellings
+        verbs.update(text.split()[0] for text in spellings)
+    assert verbs == set(FAULT_VERBS)
 
 
 def test_shared_link_keeps_every_fault() -> None:

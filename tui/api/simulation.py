@@ -265,7 +265,7 @@ class Simulation:
 
     @_locked
     def wipe(self, node: str) -> None:
-        """Kill a node and erase its disk."""
+        """Kill a node if it is running, and erase its disk."""
         if self._host(node).node is not None:
             self.kill(node)
         self._world.wipe_disk(node)
@@ -310,7 +310,7 @@ class Simulation:
 
     @_locked
     def add(self) -> str:
-        """Start an additional node, and return its name."""
+        """Start an additional node, and return its name. During a split, it joins the unlisted side."""
         name = f"n{len(self.nodes) + 1}"
         for side in self._split_sides:
             self._world.network.partition(side, (NodeId(name),))
