@@ -24,10 +24,12 @@ from cluster.messages import (
     VoteRequest,
     WriteResponse,
 )
+from cluster.sim.simulator import START
 from cluster.store.ring import partition_of
 from cluster.values.members import NOBODY, NodeId
+from cluster.values.receipts import derive_write_id, issue_receipt
 from cluster.values.snapshot import FollowedMaster
-from cluster.values.versions import EMPTY, scan_position
+from cluster.values.versions import EMPTY, scan_position, with_receipts
 from tests.masters.scripted_voter import (
     DAMAGE,
     finish_reading,
@@ -353,3 +355,23 @@ def test_bounded_queue_never_executes_a_request_that_has_timed_out():
     started, queued = node.replies
     assert (started.outcome, queued.error) == ("maybe written", "overload")
     assert len(node.recipients(Forward)) == 1
+
+
+@pytest.mark.parametrize("copied", [True, False])
+def test_follower_merges_the_receipts_of_a_write_that_it_already_has(copied):
+    own, other = (issue_receipt((), derive_write_id(n), ("master", n), START) for n in (1, 2))
+    node, repeat = follower({KEY: with_receipts(FIRST, (own,))}), with_receipts(FIRST, (other,))
+    if copied:
+        heartbeat(node, seq=2)
+        send_copy(node, B, {KEY: repeat})
+    else:
+        node.receive(B, Accept(7, 1, 2, 0, KEY, repeat))
+    assert node.stored().receipts == (own, other)
+
+
+def test_follower_with_a_corrupt_record_keeps_its_master_and_ignores_an_accepted_loss():
+    node = follower()
+    node.handle(replace(DAMAGE, positions=(scan_position(KEY),)))
+    node.ask(AcceptLossCommand(None))
+    policy = node.core.policy
+    assert (policy.rule().master, policy.voting_state().corrupt_records) == (B, 1)

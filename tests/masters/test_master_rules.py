@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import MS
+from cluster.config import MS, SECOND
 from cluster.facts import OperationFinished, TermBegan, TermEnded
 from cluster.inputs import AcceptLossCommand
 from cluster.masters.replication import write_stamp_of
@@ -21,12 +21,13 @@ from cluster.messages import (
     PutRequest,
     UpdateRequest,
 )
+from cluster.sim.simulator import START
 from cluster.store.conditions import CONDITION_GUARD
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import NOBODY
-from cluster.values.receipts import derive_write_id
+from cluster.values.receipts import derive_write_id, issue_receipt
 from cluster.values.snapshot import FollowedMaster
-from cluster.values.versions import EMPTY, Versions, scan_position
+from cluster.values.versions import EMPTY, Versions, scan_position, with_receipts
 from tests.masters.scripted_voter import (
     DAMAGE,
     ORIGIN,
@@ -277,3 +278,24 @@ def test_accepted_loss_ends_only_a_term_with_blocked_keys(create, leads):
     node = create()
     node.ask(AcceptLossCommand(None))
     assert node.core.policy.rule().leads == leads
+
+
+@pytest.mark.parametrize(("age_us", "replicated"), [(2 * SECOND, []), (1, [B, C, D])])
+def test_repeat_is_applied_only_if_the_receipts_reach_back_to_its_first_attempt(age_us, replicated):
+    receipt = replace(issue_receipt((), derive_write_id(1), ("master", 1), START), serial=9)
+    node = master({KEY: with_receipts(FIRST, (receipt,))})
+    node.ask(replace(PUT, write_id=derive_write_id(2).for_retry(age_us)))
+    assert node.recipients(Accept) == replicated
+
+
+def test_recovery_with_an_unreadable_key_waits_for_a_further_voter():
+    node = follower({KEY: FIRST})
+    request = stand(node)
+    for voter in (B, C):
+        vote(node, request, voter)
+    number = node.expect(CopyRequest, B, C).number
+    for voter, unreadable in ((B, (scan_position(KEY),)), (C, ())):
+        node.receive(voter, CopyPage(number, 0, (), True, 0, unreadable=unreadable))
+        finish_reading(node)
+    acknowledge(node)
+    assert write(node).key == KEY

@@ -16,9 +16,10 @@ from cluster.messages import (
     ReplicaRead,
     ReplicaWrite,
     UpdateRequest,
+    WriteResponse,
 )
 from cluster.store.conditions import CONDITION_GUARD, check_precondition
-from cluster.store.operations import REQUESTED_TRACES_PER_S
+from cluster.store.operations import REQUESTED_TRACES_PER_S, ReplyTo
 from cluster.values.crdt import RegisterSet, SetAdd, SetRemove
 from cluster.values.versions import EMPTY
 from tests.scripted import DELETED, KEY, KEY2, NEW, OLD, A, B, C, D, E, ScriptedNode
@@ -178,3 +179,19 @@ def test_rates_count_only_the_operations_of_this_nodes_clients():
     rates = node.core.coordinator.operations.latencies.take_interval_rates()
     assert (rates.puts, rates.gets, rates.failed) == (1, 1, 1)
     assert (rates.get_p99_us, sum(rates.get_times.values())) == (2 * SECOND, 1)
+
+
+def test_internal_request_may_use_a_reserved_key_and_is_answered_by_a_callback():
+    node, answered = ScriptedNode(), []
+    coordinator = node.core.coordinator
+    coordinator.operations.on_internal = lambda _, response: answered.append(type(response))
+    coordinator.handle_request(ReplyTo(internal=1), GetRequest(b"room/a", r=1))
+    coordinator.handle_request(ReplyTo(internal=2), DeleteRequest(b"room/a", w=1))
+    node.fire("gossip")  # The next input performs the effects.
+    assert (answered, node.replies) == ([ReadResponse, WriteResponse], [])
+
+
+def test_successful_operation_is_not_counted_as_failed():
+    node = ScriptedNode()
+    node.ask(PutRequest(KEY, b"", w=1))
+    assert node.core.coordinator.operations.latencies.take_interval_rates().failed == 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.inputs import AcceptLossCommand
+from cluster.inputs import AcceptLossCommand, ForgetCommand
 from cluster.messages import PushPull, TreeLeaves, TreeRoots
 from cluster.store.losses import CLOSED_PER_PARTITION_MAX
 from cluster.values.losses import Loss
@@ -139,3 +139,22 @@ def test_own_data_has_returned_when_the_ring_has_settled_and_the_owners_confirm_
     node.receive(B, TreeLeaves(node.expect(TreeRoots, B).number))
     node.fire("losses")
     assert node.core.transfers.is_complete()
+
+
+def test_loss_ends_when_every_missing_holder_is_forgotten():
+    node = aware_of(LOSS)
+    assert not node.core.transfers.losses.awaits_data_of(A)
+    for name in (C, D, E):
+        assert states(node)
+        node.ask(ForgetCommand((name,)))
+        node.fire("losses")
+    assert states(node) == []
+
+
+def test_holder_without_data_waits_for_the_ring_to_settle():
+    node = ScriptedNode(E)
+    node.receive(B, PushPull((), True, losses=(replace(LOSS, holders=((E, EPOCH),)),)))
+    for _ in range(3):
+        assert states(node) == ["returning"]
+        node.fire("losses")
+    assert states(node) == []

@@ -261,3 +261,26 @@ def test_removal_reads_every_responsive_owner_although_another_node_disconnects(
     assert node.recipients(ReplicaWrite) == []
     respond(node, read, write.versions, C)
     assert node.recipients(ReplicaWrite) == [B, C]
+
+
+@pytest.mark.parametrize(
+    ("versions", "owner", "response"),
+    [(OLD, False, ReadResponse), (EMPTY, True, ReadResponse), (EMPTY, False, Refusal)],
+)
+def test_quorum_at_the_deadline_returns_a_value_or_a_proven_absence(versions, owner, response):
+    node = ScriptedNode(E)
+    node.ask(GetRequest(KEY))
+    node.time_out_replicas()
+    read = node.expect(ReplicaRead, A, B, C, D)
+    respond(node, read, EMPTY, A, receiving=True)
+    respond(node, read, versions, B, C, owner=owner)
+    assert node.replies == []
+    node.time_out_operations()
+    assert isinstance(node.reply(), response)
+
+
+@pytest.mark.parametrize(("name", "owner"), [(A, True), (E, False)])
+def test_replica_reports_whether_it_is_an_owner(name, owner):
+    node = ScriptedNode(name)
+    node.receive(B, ReplicaRead(7, 0, KEY))
+    assert node.expect(ReplicaValue, B).owner == owner

@@ -8,11 +8,13 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, SECOND
 from cluster.effects import DropRecord, Persist
 from cluster.facts import CopiesDropped, TreeCompared, TreeRebuilt
+from cluster.inputs import DrainCommand
 from cluster.messages import (
     GetRequest,
     LeafKeys,
     LeafPush,
     LeafRecords,
+    ReplicaWrite,
     ReplicaWritten,
     TreeLeaves,
     TreeRoots,
@@ -377,3 +379,30 @@ def test_misplaced_copy_is_only_pushed_and_the_owner_must_store_it(error, confir
     node.receive(A, LeafRecords(number, records=((KEY, NEW),), wanted=(KEY2,)))
     node.receive(A, ReplicaWritten(node.expect(LeafPush, A).number, error))
     assert (node.stored(), node.core.misplaced.count_synced_owners(0)) == (OLD, confirmed)
+
+
+def test_misplaced_partitions_take_turns_in_consecutive_rounds():
+    node = ScriptedNode(B, (A, B), ring={"partitions": 3}, repair={"strays_per_round": 1})
+    for partition in range(3):
+        node.receive(A, ReplicaWrite(0, partition, KEY, OLD))
+    node.ask(DrainCommand(True))
+    node.update_ring()
+    for partition in (0, 1, 2, 0):
+        request = start_round(node, A)
+        node.receive(A, TreeLeaves(request.number, unready=1))
+        assert (request.roots[0][0], next_round_us(node)) == (partition, 20 * MS)
+
+
+def test_misplaced_copy_owes_data_only_to_owners_that_have_not_confirmed_it():
+    node = former_owner()
+    confirm(node, A)
+    assert [node.core.antientropy.owner_has_data(0, name, 0) for name in (A, B)] == [True, False]
+    assert ScriptedNode(E).core.antientropy.owner_has_data(0, B, 0)
+    assert node.core.misplaced.partitions_to_compare_with(E) == []
+
+
+def test_deleted_record_leaves_the_tree():
+    node = former_owner()
+    confirm(node, A, B, C)
+    node.fire("misplaced")
+    assert node.core.trees.root_hash(0) == 0

@@ -9,6 +9,7 @@ from cluster.config import DEMO
 from cluster.facts import ReapingWaited
 from cluster.messages import GetRequest, PutRequest, ReapAnswer, ReapAsk, ReapCommit, ReplicaWrite
 from cluster.sim.simulator import START
+from cluster.values.receipts import derive_write_id, issue_receipt
 from cluster.values.versions import EMPTY
 from tests.scripted import (
     ALIVE,
@@ -214,3 +215,11 @@ def test_new_record_of_a_reaped_key_supersedes_the_deleted_versions():
     node.ask(PutRequest(KEY, b"again"))
     node.store(OLD)
     assert [sibling.value for sibling in node.stored().siblings] == [b"again"]
+
+
+def test_reaped_key_keeps_only_the_receipts_of_repeated_writes():
+    reaped = ScriptedNode().core.reaped_keys
+    single = issue_receipt((), derive_write_id(1), ("writer", 1), START)
+    repeated = issue_receipt((), derive_write_id(2).for_retry(1), ("writer", 2), START)
+    reaped.put(0, KEY, DELETED.context, (single, repeated))
+    assert reaped.last_versions(0, KEY).receipts == (repeated,)

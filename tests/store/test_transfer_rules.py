@@ -12,6 +12,7 @@ from cluster.facts import (
     TransferCancelled,
     TransferFinished,
     TransferProgressed,
+    TransfersQueued,
     TransferStalled,
     TransferStarted,
     TransferWaited,
@@ -292,3 +293,40 @@ def test_ring_change_is_announced_once_with_the_partitions_to_transfer(kind, gai
         node.members.set_draining(draining=draining)
         node.handle(TimerFired(("ring",), node.now))
     assert [(fact.gained, fact.lost) for fact in node.facts(RingChanged)] == [(0, 1), (gained, 0)]
+
+
+def test_joining_node_finishes_no_transfer_before_it_has_found_a_member():
+    node = ScriptedNode(members=(A,))
+    node.restart(joins=True)
+    node.handle(TimerFired(("ring",), node.now))
+    assert (node.core.transfers.receiving, node.core.transfers.filled_ring()) == ({0}, "")
+    node.mark(B, ALIVE)
+    node.update_ring()
+    send_page(node, B)
+    assert node.core.transfers.filled_ring() == node.core.placement.ring.digest
+
+
+def test_only_worker_starts_its_transfers_although_its_ring_stays_the_same():
+    node = ScriptedNode(B, (B,), architecture={"kind": "primary", "founders": (A,)})
+    node.restart(joins=True)
+    node.mark(A, ALIVE)
+    node.update_ring()
+    assert (node.recipients(Fetch), node.core.placement.ring.members) == ([A], (B,))
+
+
+def test_ring_change_keeps_the_progress_of_a_transfer_but_not_the_request_of_a_drain():
+    node, helper = new_owner(), fetching_from_drainer()
+    send_page(node, B)
+    send_page(node, C, KEY, last=False)
+    node.facts(TransfersQueued)
+    for each, removed in ((node, E), (helper, D)):
+        each.mark(removed, REMOVED)
+        each.update_ring()
+    assert (node.expect(Fetch, C, C).after, node.facts(TransfersQueued)) == (KEY, [])
+    assert helper.core.transfers.status_rows() == ()
+
+
+def test_former_owner_is_not_complete_for_a_process_that_gossip_has_not_described():
+    node = ScriptedNode(E)
+    node.receive(B, Fetch(7, 0, node.core.placement.ring.digest, b""), epoch=EPOCH + 1)
+    assert not node.expect(FetchPage, B).complete

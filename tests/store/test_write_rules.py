@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import RECEIPTS_MAX, SECOND
 from cluster.facts import OperationFinished, SiblingsKept
 from cluster.inputs import RequestAbandoned
 from cluster.messages import (
+    DeleteRequest,
     Forward,
     Forwarded,
     PutRequest,
@@ -18,9 +20,10 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.sim.simulator import START
-from cluster.values.crdt import CounterAdd
+from cluster.values.crdt import CounterAdd, SetAdd
+from cluster.values.receipts import derive_write_id, issue_receipt
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
-from cluster.values.versions import EMPTY, Versions, put
+from cluster.values.versions import EMPTY, Versions, put, total_value_bytes
 from tests.scripted import (
     DEAD,
     KEY,
@@ -242,3 +245,74 @@ def test_known_write_is_acknowledged_only_when_its_first_copy_is_durable():
         node.receive(B, ReplicaWrite(7, 0, KEY, NEW))
         assert node.recipients(ReplicaWritten) == []
     assert node.expect(ReplicaWritten, B).refused == ""
+
+
+@pytest.mark.parametrize(
+    "write", [replace(PUT, context=OLD.context), UpdateRequest(KEY, CounterAdd(1))]
+)
+def test_repeat_gets_no_new_version_and_reports_the_context_of_its_first_attempt(write):
+    node, write, write_id = ScriptedNode(), replace(write, w=1), derive_write_id(1)
+    node.ask(replace(write, write_id=write_id))
+    first = node.reply()
+    node.ask(write)
+    later = node.reply()
+    node.ask(replace(write, write_id=write_id.for_retry(1)))
+    assert (node.reply().context, node.stored().context) == (first.context, later.context)
+    node.ask(write)
+    assert node.stored().context.keys() == first.context.keys(), "the replica keeps its actor"
+
+
+@pytest.mark.parametrize(
+    ("write", "age_us", "outcome"),
+    [
+        (UpdateRequest(KEY, SetAdd(("new",))), SECOND, "maybe written"),
+        (UpdateRequest(KEY, SetAdd(("new",))), 0, "ok"),
+        (UpdateRequest(KEY, SetAdd((0,))), SECOND, "ok"),
+        (UpdateRequest(KEY2, SetAdd(("new",))), SECOND, "ok"),
+        (DeleteRequest(KEY), SECOND, "ok"),
+    ],
+)
+def test_repeated_update_that_might_have_lost_its_receipt_must_not_change_the_value(
+    write, age_us, outcome
+):
+    node = ScriptedNode(data={"write_quorum": 1})
+    for number in range(RECEIPTS_MAX + 2):
+        node.ask(UpdateRequest(KEY, SetAdd((number,)), write_id=derive_write_id(number)))
+    node.restart()
+    node.ask(replace(write, write_id=replace(derive_write_id("lost"), age_us=age_us)))
+    assert node.reply().outcome == outcome
+
+
+@pytest.mark.parametrize(("write", "receipts"), [(PUT, 1), (UpdateRequest(KEY, CounterAdd(1)), 2)])
+def test_write_without_an_identity_gets_a_receipt_only_as_an_update_after_a_receipt(
+    write, receipts
+):
+    node = ScriptedNode()
+    for write_id in (None, derive_write_id(1), None):
+        node.ask(replace(write, write_id=write_id))
+    assert len(node.stored().receipts) == receipts
+
+
+def test_write_stores_the_receipts_that_it_carries():
+    node = ScriptedNode()
+    receipt = issue_receipt((), derive_write_id(1), ("room", 1), START)
+    node.ask(replace(PUT, receipts=(receipt,)))
+    assert node.stored().receipts == (receipt,)
+
+
+def test_repeated_additions_of_one_element_do_not_grow_a_set_without_bound():
+    node, sizes = ScriptedNode(), []
+    for number in range(40):
+        node.ask(UpdateRequest(KEY, SetAdd(("x",)), write_id=derive_write_id(number)))
+        sizes.append(total_value_bytes(node.stored()))
+    assert sizes[0] < sizes[1], "an addition with an identity keeps the earlier dots"
+    assert sizes != sorted(sizes)
+
+
+@pytest.mark.parametrize(("key", "fenced"), [(room_key("lobby"), True), (KEY, False)])
+def test_coordinator_checks_the_fencing_token_of_a_room_only(key, fenced):
+    node = ScriptedNode()
+    for number in (5, 4):
+        value = encode_checkpoint(Checkpoint("quiz", "checkpoint", Token(number, B, 1), b"", b""))
+        node.receive(E, Forward(number, PutRequest(key, value, CONTENT_TYPE, w=1)))
+    assert isinstance(node.expect(Forwarded, E, E).response, Refusal) == fenced

@@ -213,3 +213,19 @@ def test_number_of_waiting_commands_is_bounded(nodes):
 )
 def test_wording_of_labels(kind, body, label):
     assert SentMessage("n1", "n2", kind, body, True, lambda: None).label == label
+
+
+@pytest.mark.parametrize("reason", ["timeout", "closed"])
+def test_both_nodes_notice_the_end_of_a_connection(nodes, reason, monkeypatch):
+    noticed = {}
+    monkeypatch.setattr(
+        World,
+        "notify_link_closed",
+        lambda _, host, event: noticed.update({host.name: event.reason}),
+    )
+    nodes.hold()
+    if reason == "timeout":
+        nodes.wait(RESPONSE_TIMEOUT_US)
+    else:
+        nodes.apply("drop n1 n2 read")
+    assert noticed == {"n1": reason, "n2": "closed"}

@@ -16,6 +16,7 @@ from tui.routes.findings import non_member_pod_findings, route_failure
 from tui.routes.kubernetes import RETRY_S, SLOW_START_S, KubernetesTunnel
 from tui.routes.opening import resolve_seed_address
 from tui.routes.options import HostPort, PodSelection
+from tui.routes.pods import parse_pods, replace_url_hosts_with_pods
 from tui.routes.programs import Subprocess
 from tui.routes.tunnel import RouteError, Tunnel
 
@@ -183,3 +184,23 @@ async def test_running_pod_replaces_a_seed_that_is_not_a_pod(kubectl):
 @pytest.mark.parametrize(("pods", "subject"), [("a", "Pod a is"), ("ba", "Pods a and b are")])
 def test_wording_of_pods_outside_the_cluster(pods, subject):
     assert non_member_pod_findings(pods)[0].impact == f"{subject} running but not in the cluster"
+
+
+@pytest.mark.parametrize(
+    ("given", "listed"),
+    [
+        ("a", "a,b"),
+        ("host-a.db", "host-a.db,b.db"),
+        ("10-0-0-1.prod.pod", "10-0-0-1.prod.pod,b.prod.pod"),
+        ("-invalid", "-invalid"),
+    ],
+)
+def test_hosts_keep_the_given_form_as_far_as_each_pod_has_it(given, listed):
+    complete = {
+        "metadata": {"name": "a"},
+        "spec": {"hostname": "host-a"},
+        "status": {"podIPs": [{"ip": "10.0.0.1"}]},
+    }
+    pods = parse_pods(json.dumps({"items": [complete, {"metadata": {"name": "b"}}]}).encode())
+    url = replace_url_hosts_with_pods(f"redis://{given}", pods, "prod", allows_credentials=True)
+    assert url == f"redis://{listed}"

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import termios
+import tty
 from unittest.mock import AsyncMock
 
 import pytest
@@ -164,3 +166,17 @@ async def test_program_can_prompt_only_if_interactive_and_ends_with_its_block(
         pid, setting = program.output.split()
         assert (os.getsid(int(pid)) == os.getsid(0), setting) == (interactive, askpass)
     assert program.status == -9
+
+
+def test_echo_that_a_prompt_turned_off_is_restored(monkeypatch):
+    controller, device = os.openpty()
+    with open(controller, "rb"), open(device, "rb"):
+        # Opening the device by name could make it the controlling terminal of this process.
+        monkeypatch.setattr("tui.routes.programs.TERMINAL", os.dup(device))
+        monkeypatch.setattr("tui.routes.programs._has_terminal", lambda: True)
+        with login_printer_and_timeout() as (_, timeout_s):
+            tty.setcbreak(device)
+        assert (timeout_s, termios.tcgetattr(device)[tty.LFLAG] & termios.ECHO) == (
+            None,
+            termios.ECHO,
+        )

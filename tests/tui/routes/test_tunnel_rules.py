@@ -16,7 +16,7 @@ from tui.routes.findings import (
     route_failure,
     tunnel_warning_findings,
 )
-from tui.routes.options import HostPort
+from tui.routes.options import HostPort, parse_route
 from tui.routes.socks import SocksTunnel
 from tui.routes.tunnel import DOUBTS_MAX, UNSTEADY_S, RouteError, Tunnel
 
@@ -168,3 +168,8 @@ async def test_reply_of_a_proxy_blames_the_node_the_route_or_either(reply_code, 
         with pytest.raises(OSError, match=f"Errno {number}"):
             await tunnel._connect(HostPort(HOST, proxy.port))
         assert [finding.subcode for finding in tunnel_warning_findings(tunnel)] == subcodes
+
+
+def test_local_address_of_digits_is_a_loopback_port_and_ipv6_keeps_its_brackets():
+    mapped = parse_route(None, ["a:1=7", "a:1=7", "b=[::1]:8"]).mapped
+    assert list(map(str, mapped.values())) == ["127.0.0.1:7", "[::1]:8"]

@@ -141,3 +141,10 @@ def test_nodes_without_a_spare_are_single_points_of_failure(nodes, ring, unmet, 
 def test_operation_is_listed_apart_from_the_fault_tolerance(nodes):
     evidence = Evidence(NAMES, (Requirement("operation", "a drain", nodes),))
     assert fault_tolerance(evidence) == FaultTolerance((), (), (), ("a drain",))
+
+
+def test_voter_with_corrupt_records_does_not_count_until_they_are_repaired():
+    voting = VotingState(NAMES, "voter", True, corrupt_records=1)
+    view = changed(with_master("majority", NAMES), N4, voting=voting)
+    assert requirements(view, "quorum") == [((N1, N2, N3), 3)]
+    assert requirements(view, "operation") == [((N4,), 1)]
