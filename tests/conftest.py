@@ -10,7 +10,7 @@ import gc
 import signal
 
 import pytest
-from hypothesis import settings
+from hypothesis import given, settings, strategies
 from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadGroupScheduling
@@ -58,6 +58,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_collection_finish() -> None:
     """Exclude the imported modules and the collected tests from later garbage collections."""
+    # In its first run, Hypothesis checks that its random generator has a referrer. Newer versions of
+    # Python don't find that referrer once it is frozen.
+    given(strategies.none())(lambda _value: None)()
     gc.freeze()
 
 

@@ -73,7 +73,8 @@ class DeadlineReader(RawIOBase):
         return count
 
     def close(self) -> None:
-        self._received.close()
+        if hasattr(self, "_received"):  # Python also closes an object whose constructor failed.
+            self._received.close()
         super().close()
 
 

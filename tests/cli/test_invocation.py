@@ -69,7 +69,8 @@ try:
     sys.settrace(interrupt)
     msgspec.json.Decoder(Colour)
     assert sys.gettrace() is None
-    time.sleep(20)
+    for _ in range(1_000):  # A signal that arrives just before a sleep doesn't interrupt it.
+        time.sleep(0.02)
 except KeyboardInterrupt:
     print("interrupted")
 """
