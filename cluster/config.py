@@ -37,6 +37,8 @@ ARCHIVED_RECEIPTS_MAX: Final = 65_536
 """Default of `DataConfig.archived_receipts_max`."""
 RECEIPT_GAPS_MAX: Final = 4_096
 """Number of keys for which a replica remembers when it last missed a receipt."""
+STALL_US: Final = 50 * MS
+"""Time without any input after which a node assumes that it might have been paused."""
 ELEMENT_DOTS_MAX: Final = 8
 """Number of separate additions of one set element at which the next addition replaces them."""
 ROOM_CALLS_MAX: Final = 1_024

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import lru_cache
 
-from cluster.config import HLC_AHEAD_US_MAX, Config
+from cluster.config import HLC_AHEAD_US_MAX, SECOND, STALL_US, Config
 from cluster.effects import (
     CancelTimer,
     Channel,
@@ -60,6 +60,8 @@ class Outbox:
         false acknowledgement.
         """
         self.now = 0
+        self._stalled_at = 0
+        self._backlog_until = 0
         self.sent: dict[str, int] = {}
         self.received: dict[str, int] = {}
         self.untraced = 0
@@ -86,8 +88,17 @@ class Outbox:
     # --- per-input state ---------------------------------------------------------------------
 
     def begin_handling_input(self, now: int) -> None:
+        idle_us = now - self.now
+        if idle_us > STALL_US and self.now and now > self._backlog_until:
+            self._stalled_at, self._backlog_until = self.now, now + min(idle_us, SECOND)
         self.now = now
         self._cause = ()
+
+    def earliest_arrival(self) -> int:
+        """Return the earliest time at which the current input can have reached this node. Just after
+        a pause, the input might have waited in a socket since the pause began.
+        """
+        return self._stalled_at if self.now <= self._backlog_until else self.now
 
     def _next_hlc_timestamp(self) -> int:
         hlc = self._hlc + 1

@@ -299,7 +299,7 @@ class MasterWrites:
                 op.earlier_context = _version_of_applied_write(applied[0], stored)
                 return with_receipts(stored, applied)
             if write_id.age_us and not self._archive.covers_writes_since(
-                key, receipts, now - write_id.age_us
+                key, receipts, write_id.first_attempt_at(now)
             ):
                 return UNVERIFIABLE_REPEAT
         result = apply_write(stored, request, stamp, now, self._config)

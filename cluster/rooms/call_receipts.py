@@ -81,7 +81,7 @@ class CallDeduplicator:
         write_id = request.write_id
         if write_id is None or not write_id.age_us or self.has_applied(request):
             return False
-        return max(received_at - write_id.age_us, 1) <= self._forgotten_until
+        return write_id.first_attempt_at(received_at) <= self._forgotten_until
 
     def cached_reply(self, request: RoomRequest) -> bytes | None:
         """Return the reply to an earlier attempt of a request, or None if it isn't available."""

@@ -115,6 +115,9 @@ class RoomRouter:
         if refusal is not None:
             self._out.reply(request_id, refusal)
             return
+        if request.write_id is not None and request.write_id.age_us:
+            write_id = request.write_id.dated(self._out.earliest_arrival())
+            request = replace(request, write_id=write_id)
         number = self._runner.ids.next_id()
         call = self._calls[number] = OpenCall(request_id, request, self._out.now)
         self._route_call(number, call)
@@ -148,7 +151,8 @@ class RoomRouter:
             write_id = derive_write_id(self._out.name, self._out.epoch, "room", call_id)
             request = call.request = replace(request, write_id=write_id)
         if call.maybe_applied and request.write_id is not None:
-            request = replace(request, write_id=request.write_id.for_retry(self._out.now - call.at))
+            write_id = request.write_id.dated(call.at).for_retry(self._out.now - call.at)
+            request = replace(request, write_id=write_id)
         if home == self._out.name:
             self.on_here(Caller(call_id), request, fence)
             return

@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from collections import deque
 
+from msgspec.structs import replace
+
 from cluster.config import DataConfig, RingConfig
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, UpdateRequest
@@ -86,6 +88,9 @@ class Coordinator:
                 return
         elif refusal is None and not (reply_to.internal or reply_to.node):
             refusal = None if room_name_from_key(request.key) is None else _RESERVED_KEY
+            if request.write_id is not None and request.write_id.age_us:
+                write_id = request.write_id.dated(self._out.earliest_arrival())
+                request = replace(request, write_id=write_id)
         if refusal is not None:
             self.operations.send_response(reply_to, refusal)
             return

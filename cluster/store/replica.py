@@ -267,7 +267,9 @@ class Replica:
         write_id = request.write_id
         if write_id is None or not write_id.age_us or not isinstance(request, UpdateRequest):
             return False
-        return not self.receipts.is_complete(request.key, stored, received_at - write_id.age_us)
+        return not self.receipts.is_complete(
+            request.key, stored, write_id.first_attempt_at(received_at)
+        )
 
     def _add_receipts(self, versions: Versions, writer_id: str, request: WriteRequest) -> Versions:
         """Add a write's own receipt and the receipts that it carries to the versions it created."""

@@ -4,7 +4,7 @@ A missing receipt proves that a write wasn't applied only if the replica has see
 every write that entered its record since the first attempt. That history has a *gap* after a
 restart, after the archive overflows, and after a merge that brings more writes than receipts, as at
 the end of a network partition. Gaps are timed by the replica's own clock, and a repeat carries its
-age, so the test doesn't depend on synchronized clocks.
+age, so the test depends on another clock only if the repeat was delayed between two nodes.
 """
 
 from __future__ import annotations

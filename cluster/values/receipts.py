@@ -48,10 +48,23 @@ class WriteId(Struct, frozen=True, array_like=True, gc=False):
     """Time between the first attempt and this one, in microseconds. It is 0 unless an earlier
     attempt has an unknown outcome.
     """
+    began_at: Natural = 0
+    """Time of the first attempt, by the clock of the node that received this attempt from the client,
+    or 0 if it is unknown. Unlike the age, it stays correct while the attempt is delayed.
+    """
+
+    def first_attempt_at(self, received_at: TimeUs) -> TimeUs:
+        """Return the earlier of the two estimates of the time of the first attempt."""
+        from_age = max(received_at - self.age_us, 1)
+        return min(from_age, self.began_at or from_age)
+
+    def dated(self, received_at: TimeUs) -> WriteId:
+        """Return this identity with the time of the first attempt."""
+        return WriteId(self.write, self.age_us, self.first_attempt_at(received_at))
 
     def for_retry(self, elapsed_us: int) -> WriteId:
         """Return the identity for a repeat that is sent `elapsed_us` after this attempt."""
-        return WriteId(self.write, min(self.age_us + max(elapsed_us, 1), 2**62))
+        return WriteId(self.write, min(self.age_us + max(elapsed_us, 1), 2**62), self.began_at)
 
 
 def derive_write_id(*parts: object) -> WriteId:

@@ -195,6 +195,14 @@ def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int
     assert result.broken is None, result.broken.message
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [95, 221])
+def test_repeat_that_is_delayed_inside_the_cluster_is_not_applied_again(seed: int) -> None:
+    # The repeat waits in a paused node, or between two nodes, so its age is too low on arrival.
+    result = run_trial(options_from_seed(seed, "repeats", 16 * SECOND))
+    assert result.broken is None, result.broken.message
+
+
 def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
     # Found by `sim --faults lost --seed 22`. A new node dies before it has learned its cluster's
     # ID, so it accepts messages only from the cluster of its seed nodes. It must still learn that
