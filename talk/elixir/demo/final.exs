@@ -7,23 +7,19 @@
 #   mend                      end the split
 #   audit                     read every acknowledged answer back; fails if a room doesn't respond
 #
-# A command is done when the cluster has settled. The script prints the events of `stage.exs`, and
-# the players' totals. LOST is -1 before the first audit.
-#
-#   load ACKNOWLEDGED FAILED LOST AUDITED AUDITS
+# A command is done when the cluster has settled. The script prints the events of `stage.exs`.
+# The launcher runs the players of `workload.exs` and their audit (`talk.stage.beam.players`).
 defmodule Final do
   import Cluster, only: [say: 1, now: 0, ms: 1]
   alias Quiz.MergingRoom
 
   @names ~w(n1 n2 n3 n4 n5)
   @rooms for i <- 1..12, do: "room-#{i}"
-  @answer_every_ms 50
   @poll_every_ms 100
-  @report_every_ms 500
   @settle_within_ms 30_000
 
   def run do
-    state = %{players: nil, down: [], views: %{}, acknowledged: [], failed: 0, audit: {-1, 0, 0}}
+    state = %{playing: false, down: [], views: %{}}
     {:ok, _} = Agent.start_link(fn -> state end, name: __MODULE__)
 
     settle(fn ->
@@ -44,13 +40,13 @@ defmodule Final do
   end
 
   defp execute(["final"]) do
-    if get(:players) == nil do
+    if not get(:playing) do
       for room <- @rooms,
           do: on("n1", MergingRoom, :open, [room, on("n1", Quiz.Placement, :home, [room])])
 
-      put(:players, repeat(@answer_every_ms, fn player -> spawn(fn -> answer(player) end) end))
-      repeat(@report_every_ms, fn _ -> report_load() end)
-      settle(fn -> serves?(@names) and length(get(:acknowledged)) >= length(@rooms) end)
+      launch("players")
+      put(:playing, true)
+      settle(fn -> serves?(@names) end)
     end
   end
 
@@ -80,12 +76,7 @@ defmodule Final do
 
   defp execute(["audit"]) do
     execute(["final"])
-    expected = get(:acknowledged)
-    by_room = Enum.group_by(expected, &elem(&1, 0), &{elem(&1, 1), :b})
-    since = now()
-    lost = Enum.sum(for {room, answers} <- by_room, do: count_lost(room, answers, since))
-    update(:audit, fn {_, _, audits} -> {lost, length(expected), audits + 1} end)
-    report_load()
+    launch("audit #{Enum.join(one_node_per_side(), " ")}")
   end
 
   defp execute(_), do: raise("unknown command")
@@ -94,47 +85,6 @@ defmodule Final do
     say("launcher #{request}")
     "launched " <> answer = String.trim(IO.gets(""))
     if answer != "ok", do: raise(answer)
-  end
-
-  # --- players ----------------------------------------------
-
-  defp answer(player) do
-    room = Enum.random(@rooms)
-
-    case on(Enum.random(@names -- get(:down)), MergingRoom, :answer, [room, player, :b]) do
-      :got_it -> update(:acknowledged, &[{room, player} | &1])
-      _failure -> update(:failed, &(&1 + 1))
-    end
-  end
-
-  # Reads a room on every side of a netsplit, and retries because duplicate rooms might still be
-  # merging. A failed read doesn't show that an answer is lost.
-  defp count_lost(room, expected, since) do
-    replies = for name <- one_node_per_side(), do: on(name, MergingRoom, :answers, [room])
-    {sets, failures} = Enum.split_with(replies, &is_struct(&1, MapSet))
-    missing = Enum.reject(expected, fn answer -> Enum.any?(sets, &(answer in &1)) end)
-
-    cond do
-      missing == [] ->
-        0
-
-      ms(since) < @settle_within_ms ->
-        Process.sleep(@poll_every_ms)
-        count_lost(room, missing, since)
-
-      failures == [] and sets != [] ->
-        length(missing)
-
-      true ->
-        raise "#{room} did not respond, so it is unknown whether answers are lost"
-    end
-  end
-
-  # Printing inside the agent keeps the reports in order.
-  defp report_load do
-    Agent.get(__MODULE__, fn %{audit: {lost, audited, audits}} = state ->
-      say("load #{length(state.acknowledged)} #{state.failed} #{lost} #{audited} #{audits}")
-    end)
   end
 
   # --- observation ------------------------------------------

@@ -229,7 +229,7 @@ class BeamCluster:
             lines = [(0, line) for _, line in lines]
         now = self.now
         # The players' totals of an earlier command would make the counters run backwards.
-        pending = (each for each in self._inbox if not each[1].startswith("load "))
+        pending = (each for each in self._inbox if not each[1].startswith(("load ", "writes ")))
         ahead = sorted((*pending, *((now + at, line) for at, line in lines)), key=itemgetter(0))
         self._inbox = deque(ahead)
         return lines

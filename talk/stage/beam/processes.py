@@ -18,6 +18,7 @@ from cluster.values.fault_actions import (
     InvalidFaultError,
     parse_fault,
 )
+from talk.stage.beam.players import Players
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 LINE_MAX: Final = 65_536
@@ -60,6 +61,7 @@ class BeamNodes:
             options = BeamOptions(PROJECT, nodes=5, environment=quiz_app_env_vars(5))
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._process: Process | None = None
+        self._players: Players | None = None
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
@@ -89,16 +91,23 @@ class BeamNodes:
             for request in requests:
                 request.cancel()
             await asyncio.gather(*requests, return_exceptions=True)
+            if self._players is not None:
+                await self._players.stop()
         self._on_line(ENDED)
 
     async def _handle_controller_request(self, command: str, arguments: list[str]) -> None:
-        """Inject a fault or replace all nodes for the controller, and send it `ok` or the error."""
+        """Run a request of the controller, such as a fault, and send it `ok` or the error."""
         lab = self._lab
         try:
             if command == "replace":
                 lab.beam = replace(lab.beam, erl_flags=KERNEL_FLAGS[arguments[0]])
                 await asyncio.gather(*map(lab.kill, filter(lab.is_running, lab.nodes.names())))
                 await asyncio.gather(*map(lab.restart, lab.nodes.names()))
+            elif command == "players":
+                self._players = Players(lab, self._on_line)
+                await self._players.start()
+            elif command == "audit" and self._players is not None:
+                await self._players.audit_sides(arguments)
             else:
                 await lab.apply_fault(parse_fault(" ".join((command, *arguments))))
         except (InvalidFaultError, LabError, OSError) as error:

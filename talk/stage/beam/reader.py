@@ -16,11 +16,14 @@ from cluster.facts import (
     RoomExited,
     RoomStarted,
     WorkloadCounted,
+    WritesAudited,
+    WritesCounted,
 )
 from cluster.values.evidence import Evidence
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from cluster.values.rooms import Token
 from cluster.values.snapshot import EngineInfo
+from cluster.values.writes import NodeWrites, WriteSpan
 from talk.pictures.beam import BeamStatus, DetectionDelay
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import LoggedFact, Poll, PolledNode
@@ -102,7 +105,12 @@ class BeamOutputParser:
         if command[0] == "kill":
             self._orphans.update(self._rooms_by_node.pop(name, ()))
             self._links.pop(name, None)
-        return [self._process_state_fact(name, state, at_us)]
+        facts: list[Fact] = []
+        if self._load_at:  # The Clients panel marks the faults that the players experience.
+            kind = "kill" if command[0] in ("kill", "restart") else "pause"
+            change = FaultInjected if command[0] in SILENCING else FaultHealed
+            facts.append(self._create_fact(LAB, at_us, change(kind, name)))
+        return [*facts, self._process_state_fact(name, state, at_us)]
 
     def _process_state_fact(self, name: NodeId, state: ProcessState, at_us: int) -> Fact:
         return self._create_fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))
@@ -136,6 +144,10 @@ class BeamOutputParser:
                 return [self._create_fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
             case "load", [*totals]:
                 return [self._workload_totals_fact([int(total) for total in totals], at_us)]
+            case "writes", [*nodes]:
+                return [self._create_fact(LAB, at_us, _parse_write_counts(nodes))]
+            case "audited", [checked, *spans]:
+                return [self._create_fact(LAB, at_us, _parse_audit(int(checked), spans, at_us))]
             case "did" | "cannot", [command, *names] if command.rstrip(":") in _PROGRESS:
                 self.last = ""
                 if (keyword, command) == ("did", "restart"):
@@ -262,3 +274,20 @@ class BeamOutputParser:
         fact = self._differ.fact_from_log(LoggedFact(at_us, node, payload, "polled"))
         assert fact is not None, "the differ can discard only suspicion facts"
         return replace(fact, node=node)  # Restore the launcher's name, which the differ sanitized.
+
+
+def _parse_write_counts(words: list[str]) -> WritesCounted:
+    nodes: list[NodeWrites] = []
+    for word in words:
+        name, *numbers = word.split(":")
+        nodes.append(NodeWrites(NodeId(name), *map(int, numbers)))
+    return WritesCounted(tuple(nodes), "workload.exs")
+
+
+def _parse_audit(checked: int, words: list[str], at_us: int) -> WritesAudited:
+    spans: list[WriteSpan] = []
+    for word in words:
+        name, *numbers = word.split(":")
+        first_ago_us, last_ago_us, count = map(int, numbers)
+        spans.append(WriteSpan(NodeId(name), at_us - first_ago_us, at_us - last_ago_us, count))
+    return WritesAudited(checked, lost=sum(span.count for span in spans), spans=tuple(spans))

@@ -307,6 +307,8 @@ def paint_chart(
         covered = _extend_incident_end(incident, measured)
         axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
         costs = _metrics_that_fit(impact_metrics(scene, axis, incident), len(stages), rows)
+        if scene.view.clients.lanes:  # The Clients panel shows the impact, so stages come first.
+            costs = costs[: max(0, rows - len(stages))]
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
     _paint_headings(

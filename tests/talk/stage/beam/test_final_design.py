@@ -11,6 +11,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.values.members import NodeId
+from cluster.values.writes import WriteSpan
 from talk.check import check_deck
 from talk.deck.parser import read_deck
 from talk.pictures.rooms import paint_room_tiles
@@ -93,7 +94,7 @@ def test_restarting_node_is_shown_as_starting() -> None:
 async def test_output_is_read_while_a_node_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
     lab, stdout, lines = AsyncMock(), asyncio.StreamReader(), asyncio.Queue[str]()
     lab.start_client.return_value.stdout = stdout
-    lab.inject = lambda *_: asyncio.Event().wait()
+    lab.apply_fault = lambda *_: asyncio.Event().wait()
     monkeypatch.setattr("talk.stage.beam.processes.BeamLab", lambda *_: lab)
     stdout.feed_data(b"launcher start n3\nload 9 0 -1 0 0\n")
     nodes = BeamNodes(lines.put_nowait, final_design=True)
@@ -108,6 +109,18 @@ def test_lost_answers_reach_the_view() -> None:
     load = fold(ClusterView(), BeamOutputParser().on_line("load 90 4 3 80 1", 1_000)).load
     assert load is not None
     assert (load.acknowledged, load.maybe, load.unreadable, load.audited) == (90, 4, 3, 80)
+
+
+def test_lost_answers_are_placed_in_the_lane_that_acknowledged_them() -> None:
+    parser = BeamOutputParser()
+    facts = parser.on_line("writes n1:50:1:2:700:0 n2:40:0:0:0:0", 1_000)
+    clients = fold(ClusterView(), facts + parser.on_line("audited 90 n2:900:400:3", 2_000)).clients
+    assert [lane.totals.acknowledged for lane in clients.lanes.values()] == [50, 40]
+    assert clients.audit is not None
+    assert (clients.audit.lost, clients.audit.spans) == (
+        3,
+        (WriteSpan(NodeId("n2"), 1_100, 1_600, 3),),
+    )
 
 
 def test_reopened_room_is_not_shown_as_crashed() -> None:

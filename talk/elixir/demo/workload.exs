@@ -1,0 +1,26 @@
+# The players of the talk's final design, as a file for `masterless mix --workload`.
+defmodule Workload do
+  alias Quiz.MergingRoom
+
+  def write(player) do
+    with :got_it <- MergingRoom.answer(room(player), player, :b), do: :ok
+  end
+
+  def read(player) do
+    {player, :b} in recent_answers(room(player)) or {player, :b} in fetch_answers(room(player))
+  end
+
+  defp room(player), do: "room-#{rem(player, 12) + 1}"
+
+  # A room returns all its answers at once, so the reads of the same second share one reply.
+  defp recent_answers(room) do
+    {second, answers} = :persistent_term.get({__MODULE__, room}, {nil, []})
+    if second == System.monotonic_time(:second), do: answers, else: []
+  end
+
+  defp fetch_answers(room) do
+    %MapSet{} = answers = MergingRoom.answers(room)
+    :persistent_term.put({__MODULE__, room}, {System.monotonic_time(:second), answers})
+    answers
+  end
+end
