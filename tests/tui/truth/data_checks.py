@@ -5,8 +5,10 @@ requests. Each check yields a message for every false statement in one frame.
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import Final
 
+from cluster.values.members import NodeId
 from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_counts
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tests.tui.truth.scenarios import Scenario
@@ -23,6 +25,10 @@ _ABOUT_DATA: Final = re.compile(r"[Qq]uorum|data|readable")
 
 def _node_names(text: str) -> set[str]:
     return set(re.findall(r"\bn\d+\b", text))
+
+
+def _has_cut_link(run: ScenarioRun, side: Collection[NodeId]) -> bool:
+    return any(run.world.network.is_cut(one, other) for one in side for other in side)
 
 
 def _ticked_checks(seen: Observation) -> list[str]:
@@ -134,7 +140,7 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
         if requests is None:
             yield f"the side {side.nodes} doesn't exist"
             continue
-        if any(run.world.network.is_cut(a, b) for a in side.nodes for b in side.nodes):
+        if _has_cut_link(run, side.nodes):
             continue  # The result depends on the node that a client uses.
         # A primary serves one request at a time, so an absent worker delays all requests.
         is_blocked = run.scenario.architecture == "primary" and side.writable != run.partitions
@@ -161,7 +167,8 @@ def verdict(run: ScenarioRun, seen: Observation) -> Faults:
     blamed = _node_names(" ".join(subjects))
     if blamed - failing:
         yield f"writes through {sorted(blamed - failing)} succeed, but the verdict says: {text}"
-    if blamed and blamed != failing == seen.running:
+    is_uniform = not any(_has_cut_link(run, side) for side in run.requests)
+    if blamed and blamed != failing == seen.running and is_uniform:
         yield f"every write fails, but the verdict says: {text}"
 
 

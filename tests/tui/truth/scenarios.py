@@ -93,4 +93,7 @@ EXAMPLES: Final = {
     "two-masters": Scenario(("partition n1,n2", 6, "reconnect", 14), architecture="failover"),
     "no-majority": Scenario((*_KILL_AND_SPLIT, "reconnect", 6), architecture="majority"),
     "only-master": Scenario(("kill n1", 5), architecture="single"),
+    "wiped-in-split": Scenario(
+        ("partition n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16
+    ),
 }

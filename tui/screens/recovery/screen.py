@@ -355,7 +355,7 @@ def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incid
         )
         text, room = headline(incident, scene.now), box.right - x - 2
         brief = fault_label(scene, incident)
-        if incident.ended and incident.missing_partitions:
+        if incident.ended and missing_data_text(incident):
             brief = missing_data_text(incident)
         if text_width(text.partition(", ")[0]) > room:
             text = brief

@@ -26,7 +26,7 @@ from tui.status.state.agreement import (
     is_live,
     member_agreement,
 )
-from tui.status.state.losses import reported_empty
+from tui.status.state.losses import has_restarted_empty, reported_empty
 from tui.status.state.system import dead_node_label, engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -100,6 +100,7 @@ def partition_holders(
     `started_empty` adds to the partitions that the group itself reports as started empty.
     """
     started_empty |= reported_empty(nodes[name] for name in group if nodes[name].connected)
+    group = tuple(name for name in group if not has_restarted_empty(nodes[name], nodes))
     lacking = tuple(nodes[name].filling_partitions for name in group)
 
     def find_holders() -> Holders:

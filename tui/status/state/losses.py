@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.values.members import MemberState, NodeId, natural_sort_key
@@ -51,6 +51,20 @@ def reported_empty(nodes: Iterable[NodeView], state: str | None = None) -> froze
     for report in loss_reports(nodes, state):
         partitions.update(report.partitions)
     return frozenset(partitions)
+
+
+def has_restarted_empty(node: NodeView, nodes: Mapping[NodeId, NodeView]) -> bool:
+    """Return whether a node has lost its data directory, and hasn't met a peer since.
+
+    Such a node can't report the loss. It knows no members, although they remember its earlier process.
+    """
+    if node.beliefs or node.engine_info is not None:
+        return False
+    for peer in nodes.values():
+        belief = peer.beliefs.get(node.name)
+        if belief is not None and belief.epoch < node.epoch:
+            return True
+    return False
 
 
 def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:
