@@ -22,7 +22,7 @@ from tui.status.state.requirements import UnmetRequirement, fault_tolerance
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
@@ -80,27 +80,35 @@ def unverified_checks(
     checks = list(view.observed.skipped_checks)
     explained = {name for check in checks for name in check.nodes}
     if names := tuple(name for name in unpolled if name not in explained):
-        errors = {view.nodes[n].poll_error if n in view.nodes else "" for n in names}
-        reason = "no report was received"
-        is_new = not any(view.nodes[n].reported_at for n in names if n in view.nodes)
-        if traits_of(view.nodes).needs_addresses and is_new and errors == {""}:
-            reason = (
-                f"{singular_or_plural(names, 'its address was', 'their addresses were')} not given"
-            )
-        checks.append(SkippedCheck("health", (len(errors) == 1 and errors.pop()) or reason, names))
-    checks += [
-        SkippedCheck("the whole cluster", uncapitalize(notice.impact, view.nodes))
-        for notice in view.adapter_findings
-        if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unpolled})
-        and not explained.intersection(notice.nodes)
-        and not (notice.subcode == "large-cluster" and evidence.probed)
-    ]  # fmt: skip
+        checks.append(SkippedCheck("health", _reason_without_report(view, names), names))
+    for notice in view.adapter_findings:
+        if notice.code != OUT_OF_REACH or explained.intersection(notice.nodes):
+            continue
+        if notice.nodes and set(notice.nodes) <= set(unpolled):
+            continue
+        if notice.subcode == "large-cluster" and evidence.probed:
+            continue
+        checks.append(SkippedCheck("the whole cluster", uncapitalize(notice.impact, view.nodes)))
     if (sample := view.sample) is not None and sample.agreeing < sample.nodes:
         reason = f"only {sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
         checks.append(SkippedCheck("the nodes outside the sample", reason))
     if not evidence.members and not checks and engine_info(view) is not None:
         checks.append(SkippedCheck("the member list", "no poll has confirmed that it is complete"))
     return tuple(checks)
+
+
+def _reason_without_report(view: ClusterView, names: tuple[NodeId, ...]) -> str:
+    errors: set[str] = set()
+    has_reported = False
+    for name in names:
+        node = view.nodes.get(name, NodeView(name))
+        errors.add(node.poll_error)
+        has_reported |= node.reported_at > 0
+    if len(errors) == 1 and errors != {""}:
+        return errors.pop()
+    if errors == {""} and not has_reported and traits_of(view.nodes).needs_addresses:
+        return f"{singular_or_plural(names, 'its address was', 'their addresses were')} not given"
+    return "no report was received"
 
 
 def shortfall_text(shortfall: UnmetRequirement) -> str:

@@ -6,6 +6,7 @@ and a short form. "Peers" are the live observers other than the failed node.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -58,30 +59,32 @@ _AFTERMATH_US: Final = 5_000_000
 
 def partition_transfers_finding(nodes: list[NodeView]) -> Finding:
     """Return a status message about running and cancelled partition transfers."""
+    names = [node.name for node in nodes]
     if any(node.ring is not None and node.ring.slots for node in nodes):
-        names = [node.name for node in nodes]
         text = f"{with_verb(names, 'is', 'are')} still syncing"
         return info_finding("partitions-copying", text, subcode="running", nodes=names)
-    cancelled = {
-        node.name: sum(row.state == "cancelled" for row in node.transfers.values())
-        for node in nodes
-    }
-    remaining = {node.name: max(0, node.filling - cancelled[node.name]) for node in nodes}
+    running, cancelled = Counter[NodeId](), Counter[NodeId]()
+    for node in nodes:
+        for row in node.transfers.values():
+            if row.state == "cancelled":
+                cancelled[node.name] += 1
+        if node.filling > cancelled[node.name]:
+            running[node.name] = node.filling - cancelled[node.name]
     texts: list[str] = []
     shorts: list[str] = []
-    if total := sum(remaining.values()):
-        receivers = [name for name in remaining if remaining[name]]
-        count_text = format_transfer_count(total, len(receivers))
-        texts.append(f"{with_verb(receivers, 'is', 'are')} still receiving {count_text}")
-        shorts.append(f"{count_text} {'is' if total == 1 else 'are'} being transferred")
-    if total := sum(cancelled.values()):
-        count_text, verb = counted(total, "transfer"), "was" if total == 1 else "were"
-        receivers = [name for name in cancelled if cancelled[name]]
-        texts.append(f"{count_text} to {joined(receivers)} {verb} cancelled (see `resume`)")
-        shorts.append(f"{count_text} {verb} cancelled")
-    subcode = "cancelled" if any(cancelled.values()) else "running"
+    subcode = "running"
+    if running:
+        amount = format_transfer_count(running.total(), len(running))
+        verb = "is" if running.total() == 1 else "are"
+        texts.append(f"{with_verb(list(running), 'is', 'are')} still receiving {amount}")
+        shorts.append(f"{amount} {verb} being transferred")
+    if cancelled:
+        subcode, amount = "cancelled", counted(cancelled.total(), "transfer")
+        verb = "was" if cancelled.total() == 1 else "were"
+        texts.append(f"{amount} to {joined(list(cancelled))} {verb} cancelled (see `resume`)")
+        shorts.append(f"{amount} {verb} cancelled")
     return info_finding(
-        "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=remaining
+        "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=names
     )
 
 
@@ -289,24 +292,21 @@ def _suspected_node_findings(
             failure,
             _failure_detection_finding("unnoticed", capitalized(undetected_failure_text(view))),
         ]
-    if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
-        verb = "has" if len(suspecting) == 1 else "have"
-        text = f"{len(suspecting)} of {_peer_count_text(view, peers)} {verb} lost contact with it"
-        return [
-            failure,
-            _failure_detection_finding(
-                "suspected-by-some" if unaware else "suspected-by-all", text
-            ),
-        ]
-    if unaware:
-        verb = "suspects" if len(suspecting) == 1 else "suspect"
-        count = f"{len(suspecting)} of {_peer_count_text(view, peers)} {verb} it"
-        return [failure, _partial_detection_finding("suspected-by-some", count, unaware)]
     total = _peer_count_text(view, peers)
-    text = f"{peers[0]} suspects it" if len(peers) == 1 else f"All {total} suspect it"
+    subcode = "suspected-by-some" if unaware else "suspected-by-all"
+    if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
+        verb = singular_or_plural(suspecting, "has", "have")
+        text = f"{len(suspecting)} of {total} {verb} lost contact with it"
+        return [failure, _failure_detection_finding(subcode, text)]
+    if unaware:
+        verb = singular_or_plural(suspecting, "suspects", "suspect")
+        count = f"{len(suspecting)} of {total} {verb} it"
+        return [failure, _partial_detection_finding(subcode, count, unaware)]
+    text = short = singular_or_plural(peers, f"{peers[0]} suspects it", f"All {total} suspect it")
     due = incident.stage("suspected").due
-    time_left = f"; it has {duration(due - now)} to respond" if due > now else ""
-    return [failure, _failure_detection_finding("suspected-by-all", f"{text}{time_left}", text)]
+    if due > now:
+        text += f"; it has {duration(due - now)} to respond"
+    return [failure, _failure_detection_finding(subcode, text, short)]
 
 
 def _partial_detection_finding(
@@ -324,15 +324,19 @@ def _dead_node_findings(
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
     failure = node_failure_finding(view, now, incident)
-    beliefs = [view.nodes[n].beliefs[name] for n in unaware]
-    since = incident.stage("dead").began
-    again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
-    if again:
-        verb = "considers" if again == 1 else "consider"
-        text = f"{again} of {_peer_count_text(view, peers)} {verb} it alive again"
+    total = _peer_count_text(view, peers)
+    revived_by: list[NodeId] = []
+    for peer in unaware:
+        belief = view.nodes[peer].beliefs[name]
+        if belief.state is MemberState.ALIVE and belief.since > incident.stage("dead").began:
+            revived_by.append(peer)
+    if revived_by:
+        verb = singular_or_plural(revived_by, "considers", "consider")
+        text = f"{len(revived_by)} of {total} {verb} it alive again"
         return [failure, _failure_detection_finding("alive-again", text)]
     if unaware:
-        count = f"{len(marked_dead)} of {_peer_count_text(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
+        verb = singular_or_plural(marked_dead, "considers", "consider")
+        count = f"{len(marked_dead)} of {total} {verb} it dead"
         # A node that is listed in `suspicions` is running, but these peers cannot reach it.
         subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
         return [failure, _partial_detection_finding(subcode, count, unaware)]

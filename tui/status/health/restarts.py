@@ -49,21 +49,20 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
     ]
     if any(requirement.kind == "quorum" for requirement in broken):
         failovers = []  # No node can take over without a quorum.
-    if not failures and not unknown:
-        reasons = [
-            each.impact for each in assessment.alarms if rule_for(each.code).blocks_prediction
-        ]
-        if not evidence.members:
-            reasons.append("the members are unknown")
-        elif {*evidence.members} <= {*stopped}:
-            return NodeStopImpact(
-                "fails", [UnmetRequirement(Requirement("data", "all requests", ()))], [], []
-            )
-        unknown = [
-            SkippedCheck("the remaining nodes", uncapitalize(r, view.nodes)) for r in reasons
-        ]
-    outcome = "unknown" if unknown else "fails" if failures else "safe"
-    return NodeStopImpact(outcome, failures, failovers, unknown)
+    if unknown:
+        return NodeStopImpact("unknown", failures, failovers, unknown)
+    if failures:
+        return NodeStopImpact("fails", failures, failovers, [])
+    if evidence.members and set(evidence.members) <= set(stopped):
+        everything = UnmetRequirement(Requirement("data", "all requests", ()))
+        return NodeStopImpact("fails", [everything], [], [])
+    for alarm in assessment.alarms:
+        if rule_for(alarm.code).blocks_prediction:
+            reason = uncapitalize(alarm.impact, view.nodes)
+            unknown.append(SkippedCheck("the remaining nodes", reason))
+    if not evidence.members:
+        unknown.append(SkippedCheck("the remaining nodes", "the members are unknown"))
+    return NodeStopImpact("unknown" if unknown else "safe", [], failovers, unknown)
 
 
 def serves_despite_failures(view: ClusterView, now: int) -> bool:

@@ -8,16 +8,18 @@ again must have the same secret.
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.statements import info_finding
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, NodeGroups
+from tui.status.state.placement import write_and_read_quorums
 from tui.view.format import StatusLine, joined, with_verb
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 LASTS_US: Final = 15_000_000
 """Microseconds after which a rejected packet is ignored. Nodes retry dead peers every few seconds,
@@ -93,45 +95,60 @@ def find_secret_mismatch(
     groups = membership.network_groups or _group_by_rejected_secret(view, membership, now)
     if not groups:
         return None
-    side_of = {name: side for side in groups for name in side}
-    node_by_address: dict[str, NodeId] = {view.nodes[name].gossip: name for name in side_of}
-    refused = {
-        side
-        for name, own in side_of.items()
-        for address, last in view.nodes[name].other_secrets.items()
-        if last > now - LASTS_US and (peer := node_by_address.get(address)) is not None and peer not in own
-        for side in (own, side_of[peer])
-    }  # fmt: skip
+    refused = _sides_with_rejected_packets(view, groups, now)
     if not refused:
         return None
+    model = None
     largest, second = groups[:2]
-    has_majority = len(largest) > len(second)
-    affected_sides = [
-        side for side in groups if side in refused and not (has_majority and side is largest)
-    ]
-    nodes = [view.nodes[name] for name in side_of]
-    quorum = max(max(node.read_quorum, node.write_quorum) for node in nodes)
-    return SecretMismatch(
-        tuple(name for name in view.nodes if any(name in side for side in affected_sides)),
-        largest[0] if has_majority else None,
-        all(len(side) < quorum for side in affected_sides),
-    )
+    if len(largest) > len(second):
+        model = largest[0]
+        refused.discard(largest)
+    quorum = max(write_and_read_quorums(view))
+    return SecretMismatch(sorted_nodes(chain(*refused)), model, max(map(len, refused)) < quorum)
+
+
+def _sides_with_rejected_packets(
+    view: ClusterView, groups: NodeGroups, now: int
+) -> set[tuple[NodeId, ...]]:
+    """Return the sides that have sent a packet with another secret, or have received one."""
+    side_by_address: dict[str, tuple[NodeId, ...]] = {}
+    for side in groups:
+        for name in side:
+            side_by_address[view.nodes[name].gossip] = side
+    refused: set[tuple[NodeId, ...]] = set()
+    for side in groups:
+        for name in side:
+            for address, rejected_at in view.nodes[name].other_secrets.items():
+                sender = side_by_address.get(address, side)
+                if sender != side and rejected_at > now - LASTS_US:
+                    refused.update((side, sender))
+    return refused
 
 
 def _group_by_rejected_secret(view: ClusterView, membership: MemberViews, now: int) -> NodeGroups:
     """Return the nodes that can't rejoin because their packets are rejected, and the other nodes,
     largest group first. Such a node isn't part of a split until it has suspected its peers.
     """
-    nodes = [view.nodes[name] for name in membership.observers]
-    rejected = tuple(
-        node.name
-        for peer in nodes
-        if peer.other_secrets
-        for node in nodes
-        if node.started_at > peer.started_at
-        and peer.other_secrets.get(node.gossip, 0) > max(now - LASTS_US, node.started_at)
-        and ((belief := peer.beliefs.get(node.name)) is None or belief.epoch < node.epoch)
-    )
-    inside = tuple(name for name in membership.observers if name not in rejected)
-    outside = tuple(name for name in membership.observers if name in rejected)
-    return tuple(sorted((inside, outside), key=len, reverse=True)) if outside else ()
+    rejecting = [
+        view.nodes[name] for name in membership.observers if view.nodes[name].other_secrets
+    ]
+    inside: list[NodeId] = []
+    outside: list[NodeId] = []
+    for name in membership.observers:
+        if any(_keeps_out(peer, view.nodes[name], now) for peer in rejecting):
+            outside.append(name)
+        else:
+            inside.append(name)
+    if not outside:
+        return ()
+    return tuple(sorted((tuple(inside), tuple(outside)), key=len, reverse=True))
+
+
+def _keeps_out(peer: NodeView, node: NodeView, now: int) -> bool:
+    """Return whether `peer` rejects the packets of a newer process that it doesn't know yet."""
+    if node.started_at <= peer.started_at:
+        return False
+    if peer.other_secrets.get(node.gossip, 0) <= max(now - LASTS_US, node.started_at):
+        return False
+    belief = peer.beliefs.get(node.name)
+    return belief is None or belief.epoch < node.epoch

@@ -13,7 +13,7 @@ from cluster.values.members import NodeId
 from tui.status.health.incidents import refuses_connections, undetected_failure_text
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -47,39 +47,59 @@ def _silent_external_nodes_finding(
     total = len(observers) + len(silent)
     all_alive = f"{with_verb(observers, 'reports', 'report')} all {total:,} members alive"
 
-    def notice(subcode: str, detail: str = "", short_detail: str = "") -> Finding:
-        text = f"{all_alive}; {detail}" if detail else all_alive
-        short = f"{all_alive}; {short_detail}" if short_detail else all_alive
-        return info_finding("node-silent", text, short, subcode=subcode, nodes=silent)
+    def notice(subcode: str, detail: str, short_detail: str = "") -> Finding:
+        short = "; ".join(filter(None, (all_alive, short_detail)))
+        return info_finding(
+            "node-silent", f"{all_alive}; {detail}", short, subcode=subcode, nodes=silent
+        )
 
-    unreachable = [t for t in view.adapter_findings if t.code == OUT_OF_REACH]
-    if {*silent} <= {name for t in unreachable if t.subcode == BOOTING for name in t.nodes}:
-        return notice("booting")  # The adapter's notice follows.
-    if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
+    reasons: list[str] = []
+    nodes_by_subcode: dict[str, set[NodeId]] = {}
+    for finding in view.adapter_findings:
+        if finding.code == OUT_OF_REACH:
+            reasons.append(finding.impact)
+            nodes_by_subcode.setdefault(finding.subcode, set()).update(finding.nodes)
+    if nodes_by_subcode.get(BOOTING, set()).issuperset(silent):  # The adapter's notice follows.
+        return info_finding("node-silent", all_alive, subcode="booting", nodes=silent)
+    if nodes_reported_by_adapter(view, OUT_OF_REACH).issuperset(silent):
         short = f"{with_verb(silent, 'is', 'are')} unreachable from here"
-        return notice("out-of-reach", ", ".join(finding.impact for finding in unreachable), short)
-    if refusing := [name for name in silent if refuses_connections(view, name)]:
-        text = f"{with_verb(refusing, 'refuses', 'refuse')} connections"
-        unnoticed = now - max(view.nodes[name].process_since for name in refusing) < NOTICING_US
-        detail = undetected_failure_text(view) if unnoticed and len(refusing) == 1 else ""
-        subcode = "refused-unnoticed" if unnoticed else "refused"
-        return _silence_warning(subcode, refusing, text, detail)
-    if lost := [name for name in silent if not view.casebook.lives.node(name).reachable]:
-        if all(view.nodes[name].poll_failure == "auth" for name in lost):
-            subcode, text = "auth", f"{with_verb(lost, 'rejects', 'reject')} the credentials"
-        elif all(view.nodes[name].reported_at for name in lost):
-            subcode, text = "stopped-answering", f"{joined(lost)} stopped responding"
-        else:
-            subcode, text = "never-answered", f"{with_verb(lost, 'is', 'are')} not responding"
-        return _silence_warning(subcode, lost, text)
-    if any(finding.subcode == "large-cluster" for finding in unreachable):
+        return notice("out-of-reach", ", ".join(reasons), short)
+    if warning := _refusal_warning(view, now, silent) or _failed_poll_warning(view, silent):
+        return warning
+    if "large-cluster" in nodes_by_subcode:
         count = counted(len(observers), "member list")
         return notice("large-cluster", f"the cluster is too large to compare more than {count}")
     if slow := [name for name in silent if view.nodes[name].reported_at]:
         return _silence_warning("slow", slow, f"{with_verb(slow, 'is', 'are')} slow to respond")
-    verb, addresses = ("was", "its address") if len(silent) == 1 else ("were", "their addresses")
+    verb = singular_or_plural(silent, "was", "were")
+    addresses = singular_or_plural(silent, "its address", "their addresses")
     detail = f"{joined(silent)} {verb} not polled (add {addresses})"
     return notice("not-polled", detail, f"{len(silent):,} {verb} not polled")
+
+
+def _refusal_warning(view: ClusterView, now: int, silent: list[NodeId]) -> Finding | None:
+    names = [name for name in silent if refuses_connections(view, name)]
+    if not names:
+        return None
+    text = f"{with_verb(names, 'refuses', 'refuse')} connections"
+    if now - max(view.nodes[name].process_since for name in names) >= NOTICING_US:
+        return _silence_warning("refused", names, text)
+    if len(names) > 1:
+        return _silence_warning("refused-unnoticed", names, text)
+    return _silence_warning("refused-unnoticed", names, text, undetected_failure_text(view))
+
+
+def _failed_poll_warning(view: ClusterView, silent: list[NodeId]) -> Finding | None:
+    names = [name for name in silent if not view.casebook.lives.node(name).reachable]
+    if not names:
+        return None
+    if all(view.nodes[name].poll_failure == "auth" for name in names):
+        subcode, text = "auth", f"{with_verb(names, 'rejects', 'reject')} the credentials"
+    elif all(view.nodes[name].reported_at for name in names):
+        subcode, text = "stopped-answering", f"{joined(names)} stopped responding"
+    else:
+        subcode, text = "never-answered", f"{with_verb(names, 'is', 'are')} not responding"
+    return _silence_warning(subcode, names, text)
 
 
 def _silence_warning(subcode: str, nodes: list[NodeId], symptom: str, detail: str = "") -> Finding:

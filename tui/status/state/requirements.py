@@ -15,10 +15,10 @@ from cluster.values.evidence import Evidence, Requirement
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
-from tui.status.state.agreement import MemberViews, member_agreement
-from tui.status.state.coverage import has_left, is_serving, most_common_ring, refuses_writes
+from tui.status.state.agreement import MemberViews
+from tui.status.state.assessment import Assessment, Partitions, assess
+from tui.status.state.coverage import has_left, is_serving
 from tui.status.state.losses import loss_reports
-from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
 from tui.view.format import counted
 from tui.view.memo import IdentityCache
@@ -100,13 +100,14 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
     """Return the evidence about a cluster. It has no members if nothing was verified."""
     if engine_info(view) is not None:
         return view.observed.evidence or Evidence(())
-    membership, ring = member_agreement(view, now), most_common_ring(view.nodes, now)
+    assessment = assess(view, now)
+    membership, ring = assessment.membership, assessment.ring
     if ring is None or not membership.observers:
         return Evidence(())
     members = [node for node in view.nodes.values() if not has_left(node, membership)]
     up = [node for node in members if is_serving(node, membership)]
     requirements = (
-        *_storage_requirements(view, now, ring, up),
+        *_storage_requirements(assessment, ring, up),
         *_room_requirements(view, membership),
         *_drain_and_transfer_requirements(up),
     )
@@ -114,23 +115,23 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
 
 
 def _storage_requirements(
-    view: ClusterView, now: int, ring: RingTable, up: list[NodeView]
+    assessment: Assessment, ring: RingTable, up: list[NodeView]
 ) -> Iterator[Requirement]:
     """Yield the requirements of reads and writes, by the rules of `cluster.store` and
     `cluster.masters`.
     """
-    names, master = tuple(node.name for node in up), leaders(view, now)[:1]
-    writable = [node for node in up if not refuses_writes(node, now)]
+    names, master = tuple(node.name for node in up), assessment.masters[:1]
+    writable = [node for node in up if node.name not in assessment.refusing]
     owners = tuple(node.name for node in writable if node.name in ring.members)
     filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
+    empty = assessment.started_empty
     complete, moving = _LAYOUTS.get(
-        ring, filling, lambda: _synced_and_in_transfer_layouts(ring, dict(filling))
+        ring, (filling, empty), lambda: _synced_and_in_transfer_layouts(ring, dict(filling), empty)
     )
     leader = master[0] if master else NOBODY
-    match architecture_of(view):
+    match assessment.architecture:
         case "masterless":
-            reads = max(node.read_quorum for node in view.nodes.values())
-            writes = max(node.write_quorum for node in view.nodes.values())
+            reads, writes = assessment.read_quorum, assessment.write_quorum
             yield Requirement("quorum", "the write quorum", owners, writes)
             readers = tuple(name for name in names if name in ring.members)
             yield Requirement("quorum", "the read quorum", readers, reads)
@@ -160,12 +161,12 @@ def _can_vote_on_all_keys(node: NodeView) -> bool:
 
 
 def _synced_and_in_transfer_layouts(
-    ring: RingTable, receiving: dict[NodeId, tuple[int, ...]]
+    ring: RingTable, receiving: dict[NodeId, tuple[int, ...]], started_empty: Partitions
 ) -> tuple[RingLayout, RingLayout]:
     """Return the owners that have all of a partition's data: for every partition, and for the
     partitions in transfer. In the second layout, all members count for any other partition.
     """
-    incoming = [frozenset(receiving.get(name, ())) for name in ring.members]
+    incoming = [started_empty.union(receiving.get(name, ())) for name in ring.members]
     complete = [tuple(o for o in row if p not in incoming[o]) for p, row in enumerate(ring.owners)]
     everyone = tuple(range(len(ring.members)))
     moving = [row if row != ring.owners[p] else everyone for p, row in enumerate(complete)]

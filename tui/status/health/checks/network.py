@@ -5,6 +5,7 @@ The nodes report only conclusive evidence (`cluster.runtime.network.reachability
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
@@ -29,23 +30,25 @@ class _ReportedPathProblem(NamedTuple):
 def check_network(assessment: Assessment) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
     view, membership = assessment.view, assessment.membership
-    paths = [
-        _ReportedPathProblem(name, problem)
-        for name in membership.observers
-        for problem in view.nodes[name].path_problems
-        if not _is_due_to_fault_or_outage(view, membership, view.nodes[name], problem)
-    ]
-    tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
-    exhausted = sorted_nodes(path.node for path in tcp if path.problem.error == "too-many-files")
+    paths: defaultdict[str, list[_ReportedPathProblem]] = defaultdict(list)
+    exhausted: set[NodeId] = set()
+    for node in assessment.live_nodes:
+        for problem in node.path_problems:
+            if _is_due_to_fault_or_outage(view, membership, node, problem):
+                continue
+            paths[problem.kind].append(_ReportedPathProblem(node.name, problem))
+            if problem.error == "too-many-files":
+                exhausted.add(node.name)
+    alarms: list[Finding] = []
+    if exhausted:
+        alarms.append(_open_file_limit_alarm(sorted_nodes(exhausted)))
     # A node without free file descriptors doesn't accept connections either.
-    tcp = [path for path in tcp if {path.node, path.problem.peer}.isdisjoint(exhausted)]
-    alarms = [_open_file_limit_alarm(exhausted)] if exhausted else []
-    if tcp:
+    if tcp := [p for p in paths["tcp-blocked"] if exhausted.isdisjoint((p.node, p.problem.peer))]:
         alarms.append(_tcp_blocked_alarm(view, tcp))
-    if udp := [path for path in paths if path.problem.kind == "udp-blocked"]:
-        alarms.append(_udp_blocked_alarm(udp))
-    if mtu := [path for path in paths if path.problem.kind == "mtu-too-small"]:
-        alarms.append(_small_mtu_alarm(mtu))
+    if paths["udp-blocked"]:
+        alarms.append(_udp_blocked_alarm(paths["udp-blocked"]))
+    if paths["mtu-too-small"]:
+        alarms.append(_small_mtu_alarm(paths["mtu-too-small"]))
     return alarms
 
 

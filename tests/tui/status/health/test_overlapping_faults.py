@@ -1,0 +1,60 @@
+"""Tests of the badge, the verdict and the forecast when data is missing or faults overlap."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import ArchitectureName
+from masterless import Simulation
+from tests.tui.status.diagnoses import figures, shown
+from tests.tui.truth.scenario_run import ScenarioRun
+from tests.tui.truth.scenarios import Scenario
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import build_status
+from tui.scene import Scene
+from tui.screens.panels.forecast import RECONNECTED, upcoming_events
+from tui.status.health.findings import assess_health
+from tui.status.health.verdict import brief_verdict
+
+pytestmark = pytest.mark.slow
+
+
+def split_after_a_kill(architecture: ArchitectureName) -> list[Scene]:
+    scenario = Scenario(("kill n3", 2, "partition n1,n2", 5), architecture=architecture)
+    return list(ScenarioRun(scenario).scenes())[2:]
+
+
+def test_a_split_after_a_kill_is_the_headline_from_its_first_second() -> None:
+    for scene in split_after_a_kill("masterless"):
+        line = brief_verdict(scene.view, scene.now, 100)
+        assert shown(line)[0] in ("several-failed/cut-off", "split-sides")
+        assert "member-away/dead" in shown(line)
+        for event in upcoming_events(scene):
+            assert event.when != RECONNECTED or "n3" not in figures(event.what)
+
+
+def test_a_split_without_a_majority_is_a_total_outage() -> None:
+    for scene in split_after_a_kill("majority"):
+        assert shown(brief_verdict(scene.view, scene.now, 60))[0] == "split-service/none-serves"
+
+
+@pytest.mark.parametrize(
+    ("is_wiped", "subcode", "state"),
+    [(False, "owners-removed", "UNAVAILABLE"), (True, "replicas-lost", "DATA LOSS")],
+)
+def test_one_poll_reports_partitions_that_started_empty(
+    is_wiped: bool, subcode: str, state: str
+) -> None:
+    cluster = Simulation(4, architecture="primary")
+    cluster.kill("n2")
+    cluster.run(15)
+    if is_wiped:
+        cluster.wipe("n2")
+        cluster.start("n2")
+        cluster.run(8)
+    status = cluster.status()
+    report = assess_health(status.view, status.at)
+    assert (report.alarms[0].subcode, report.alarms[0].nodes) == (subcode, ("n2",))
+    assert report.state == state
+    assert len(brief_verdict(status.view, status.at, 60).text) <= 60
+    assert "--accept-loss" in " ".join(status_text(build_status(status.view, status.at)))
