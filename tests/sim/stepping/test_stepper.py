@@ -120,7 +120,7 @@ def test_read_repair_belongs_to_the_read() -> None:
 
 
 def test_timer_that_fires_while_a_message_travels_is_reported() -> None:
-    state = play(stepping(), "slow n4 100; get n4 cat; deliver")
+    state = play(stepping(), "slow n4 100ms; get n4 cat; deliver")
     assert "the slow-read timer on n4 expired meanwhile" in state.sentence
     assert waiting(state) == [("n4", "n5", "read"), ("n4", "n3", "read")]
 
