@@ -224,8 +224,9 @@ def _recovery_advice(report: Status) -> list[str]:
             "would move their keys to other nodes),",
             "mount the disks, and restart all nodes. Data that exists only on the new "
             "disks will be lost.",
-            f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.",
         ]
+    if emptied and not any(reason.subcode == "replicas-lost" for reason in report.reasons):
+        lines.append(f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.")
     down = [node.name for node in report.nodes if node.state in ("dead", "removed")]
     stuck = [NodeId(node.name) for node in report.nodes if node.stuck]
     if stuck:

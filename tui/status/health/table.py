@@ -553,6 +553,7 @@ RULES: Final[tuple[Rule, ...]] = (
             "no-quorum": "The listed nodes can't reach the default write quorum.",
             "no-majority": "The listed nodes can't reach a majority of the voters.",
             "no-master": "The listed nodes have not chosen a master yet.",
+            "workers-unreachable": "The master of a `primary` cluster can't reach all its workers.",
             "master-unreachable": "The listed nodes can't reach the fixed master.",
         },
     ),

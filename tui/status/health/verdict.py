@@ -15,7 +15,12 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
-from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, long_text, short_text
+from tui.status.health.statements import (
+    info_finding,
+    long_text,
+    short_text,
+    sorted_nodes,
+)
 from tui.status.state.assessment import assess
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
 from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
@@ -28,6 +33,8 @@ TEXT_MAX: Final = 118
 """Maximum width of the verdict on a wide screen, in columns."""
 SHORT_MAX: Final = 78
 """Maximum width of the verdict on an 80-column screen."""
+NAMES_MAX: Final = 5
+"""Maximum number of failed nodes for whose names the verdict makes room."""
 FIGURES_MAX: Final = 3
 """Maximum count of numbers in the dashboard's verdict, unless its first finding alone has more."""
 FIGURE: Final = re.compile(
@@ -55,6 +62,10 @@ class _LineFormat(NamedTuple):
     brief: bool
     figures: int | None = None
     """Maximum count of numbers in the line, or None for no limit."""
+
+    @property
+    def is_dashboard(self) -> bool:
+        return self.figures is not None
 
     def fits_in_line(self, parts: Iterable[_Sentence]) -> bool:
         text = self.join(parts)
@@ -89,7 +100,7 @@ def verdict(view: ClusterView, now: int) -> StatusLine:
 def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     report = assess_health(view, now)
     layout = _Layout(view, now, report, _WIDE, _health_label(report))
-    wide = layout.fill(report.entries, _WIDE)
+    wide = layout.name_failed_nodes(layout.fill(report.entries, _WIDE))
     narrow = layout._replace(form=_NARROW).arrange(report.entries)
     rest: list[_Sentence] = []
     for entry in report.entries:
@@ -146,7 +157,7 @@ def brief_verdict(
     if show_rates and report.tone == "good":
         entries += [entry for entry in report.entries if entry.finding.code == "client-rates"]
     layout = _Layout(view, now, report, form)
-    sentences = layout.name_failed_nodes(layout.arrange(entries))
+    sentences = layout.arrange(entries)
     return StatusLine(form.join(sentences), report.tone, spans=form.finding_spans(sentences))
 
 
@@ -192,42 +203,61 @@ class _Layout(NamedTuple):
     def arrange(self, entries: Sequence[Entry]) -> list[_Sentence]:
         """Return the sentences that fit. They always include the worst alarm."""
         sentences = self.fill(entries, self.form)
-        if self._shows_worst_alarm(sentences):
-            return sentences
-        worst = self.report.headlines[0]
-        return self._shorten_for(entries[0], worst) or self.fill([worst, *entries], self.form)
+        headlines = self.report.headlines
+        if headlines and not _is_said(headlines[0], sentences):
+            sentences = self._shorten_for(entries[0], headlines[0])
+            sentences = sentences or self.fill([headlines[0], *entries], self.form)
+        return self.name_failed_nodes(sentences)
 
     def name_failed_nodes(self, sentences: list[_Sentence]) -> list[_Sentence]:
-        """If the sentences name none of a few failed nodes, try to make room for their names."""
-        assessment, first = assess(self.view, self.now), sentences[0].entry
-        failed, state = assessment.down, "down"
-        if not failed and first.finding.alarm:
-            failed, state = first.finding.nodes, "silent"
-        absent = self.view.nodes.keys() - assessment.membership.observers
-        names = [name for name in failed if name in absent]
-        if not 0 < len(names) <= SHORT_NAMES_MAX or _words(sentences).intersection(names):
-            return sentences
-        if any(sentence.entry.rule.state == self.report.state for sentence in sentences[1:]):
-            return sentences  # The names must not displace the explanation of the badge.
-        reminder = info_finding(
-            "still-gone", f"{with_verb(names, 'is', 'are')} {state}", nodes=names
-        )
-        shortened = self._shorten_for(first, entry_of(reminder))
-        if not shortened or not self._shows_worst_alarm(shortened):
-            return sentences
-        if _words(shortened[:1]).intersection(names):
-            return shortened[:1]
-        return shortened
+        """Make room for the names of the failed nodes, by omitting the last sentences and then by
+        shortening the first. Return `sentences` if that would hide something more important.
+        """
+        failed, state = self._failed_nodes_and_state(sentences[0].entry)
+        kept = list(sentences)
+        while names := sorted_nodes(failed - _words(kept)):
+            text = f"{with_verb(names, 'is', 'are')} {state}"
+            reminder = entry_of(info_finding("still-gone", text, nodes=names))
+            extended = [*kept, self.sentence(reminder, self.form)]
+            if text_width(self.form.join(extended)) <= self.form.width:
+                return extended
+            if len(kept) == 1 and kept[0].entry.is_reported and failed & _words(kept):
+                break  # The adapter has named the node that matters most.
+            if len(kept) == 1:
+                return self._shorten_for(kept[0].entry, reminder) or sentences
+            optional = [each for each in kept if not self._is_essential(each, sentences[0])]
+            if not optional:
+                break
+            kept.remove(optional[-1])
+        return sentences
 
-    def _shows_worst_alarm(self, sentences: list[_Sentence]) -> bool:
-        headlines = self.report.headlines
-        return not headlines or _is_said(headlines[0], sentences)
+    def _failed_nodes_and_state(self, first: Entry) -> tuple[set[NodeId], str]:
+        """Return the nodes that the line should name, and the word for their state."""
+        assessment = assess(self.view, self.now)
+        if assessment.is_external and not self.form.is_dashboard:
+            return set(), ""  # The adapter's advice needs the room, and `rest` names the nodes.
+        failed, state = set(assessment.down), "down"
+        if not failed and first.is_reported and first.finding.alarm:
+            failed, state = self.view.nodes.keys() & set(first.finding.nodes), "silent"
+        failed.difference_update(assessment.membership.observers)
+        if len(failed) > NAMES_MAX:
+            return set(), ""
+        return failed, state
+
+    def _is_essential(self, sentence: _Sentence, first: _Sentence) -> bool:
+        """Return whether a sentence is more important than the name of a failed node."""
+        if sentence.entry in self.report.headlines[:1]:
+            return True
+        explains_badge = sentence.entry.rule.state == self.report.state
+        if self.form.is_dashboard:
+            return explains_badge or sentence is first
+        return explains_badge and sentence is first
 
     def _shorten_for(self, first: Entry, second: Entry) -> list[_Sentence]:
         """Shorten `first` so that `second` fits after it. Return an empty list if that fails."""
         last = self.sentence(second, self.form)
         room = self.form.width - text_width(last.text) - len(self.form.separator)
-        shortened = self._first_sentence(first, self.form._replace(width=room))
+        shortened = self._first_sentence(first, self.form._replace(width=room, brief=True))
         if text_width(shortened.text) > room:
             return []
         return [shortened, last]
@@ -257,7 +287,7 @@ class _Layout(NamedTuple):
         if not form.brief:
             return self._labelled(self.sentence(entry, form))
         wordings = [self._labelled(self.sentence(entry, form))]
-        if form.figures is not None and entry.rule.dashboard == "long":
+        if form.is_dashboard and entry.rule.dashboard == "long":
             wordings.insert(0, self.sentence(entry, form._replace(brief=False)))
         for sentence in wordings:
             if form.fits_in_line([sentence]):

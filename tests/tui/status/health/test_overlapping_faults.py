@@ -57,4 +57,4 @@ def test_one_poll_reports_partitions_that_started_empty(
     assert (report.alarms[0].subcode, report.alarms[0].nodes) == (subcode, ("n2",))
     assert report.state == state
     assert len(brief_verdict(status.view, status.at, 60).text) <= 60
-    assert "--accept-loss" in " ".join(status_text(build_status(status.view, status.at)))
+    assert " ".join(status_text(build_status(status.view, status.at))).count("--accept-loss") == 1

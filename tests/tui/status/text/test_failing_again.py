@@ -154,6 +154,8 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
         if at >= then:
             subject = f"n{rng.randint(1, nodes)}"
             verb = rng.choice(("partition", "heal", "heal", "kill", "start", "isolate", "pause"))
+            if verb == "heal":
+                subject = ""
             # The simulator rejects some of these random faults.
             view = fold(view, theatre.handle_command(parse_fault(f"{verb} {subject}")).facts)
             then = at + rng.randint(1, 12) * 500 * MS

@@ -76,7 +76,7 @@ def _check_ages(line: StatusLine, active_faults: dict[str, tuple[str, int]], now
             finding.code in ("node-failed", "node-dead")
             or diagnosis(finding) == "several-failed/away"
         ):
-            named = re.findall(r"(n\d)[^\d,]+(\d[\d.]* \w+)", text)
+            named = re.findall(r"(n\d)[^\d,]* (\d[\d.]* \w+)", text)
             ages += [(age, active_faults[name][1]) for name, age in named if name in active_faults]
         elif finding.code == "split-sides" and cuts:
             ages += [(age, min(cuts)) for age in re.findall(r" (\d[\d.]* \w+):", text)]

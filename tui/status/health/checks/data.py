@@ -143,6 +143,8 @@ def _check_ring(assessment: Assessment) -> list[Finding]:
 def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> list[Finding]:
     """Check a cluster in which no fallback node replaces an owner."""
     count = sum(assessment.replica_counts[:quorum])
+    if assessment.architecture == "primary" and assessment.masters:
+        count = len(assessment.unreadable)  # A worker is useless on a side without the master.
     count -= len(assessment.started_empty & assessment.unreachable)
     if not count:
         return []

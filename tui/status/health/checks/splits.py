@@ -145,12 +145,18 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
         else:
             rejecting += side.nodes
     if assessment.architecture == "masterless":
-        yield _quorum_service_finding(assessment, accepting, rejecting)
+        if rejecting or not _has_cut_inside_a_side(assessment):
+            yield _quorum_service_finding(assessment, accepting, rejecting)
         yield from _partial_read_findings(assessment)
         yield info_finding("no-arbiter", "No node acts as master")
         return
     if not accepting:
         yield _total_outage_finding(assessment, rejecting)
+        return
+    if assessment.architecture == "primary" and assessment.unreadable - assessment.started_empty:
+        # The master handles one request at a time, so a missing worker can stall all of them.
+        text = f"Requests fail on every side: {assessment.masters[0]} cannot reach all workers"
+        yield info_finding("split-service", text, subcode="workers-unreachable", nodes=accepting)
         return
     for side in assessment.sides:
         if side.service == "writes" and side.master is not None:
@@ -160,6 +166,15 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
     yield from write_success_findings(
         assessment, _split_began(assessment.view, assessment.membership.network_groups) or 0
     )
+
+
+def _has_cut_inside_a_side(assessment: Assessment) -> bool:
+    """Return whether a side has a cut link, so that its size doesn't guarantee a quorum."""
+    for fault in assessment.view.casebook.lives.faults:
+        side = assessment.side_of(fault.subject)
+        if fault.kind == "cut" and side is not None and set(fault.peers).intersection(side.nodes):
+            return True
+    return False
 
 
 def _quorum_service_finding(
@@ -174,7 +189,7 @@ def _quorum_service_finding(
         operations = "writes"
     subject = f"{with_verb(rejecting, 'rejects', 'reject')} {operations}"
     detail = ""
-    if accepting:
+    if accepting and not _has_cut_inside_a_side(assessment):
         detail = f"but {with_verb(accepting, 'does', 'do', 8)} not"
     return info_finding(
         "split-service",
