@@ -502,6 +502,8 @@ class PartitionFilled(Struct, frozen=True, array_like=True, tag="owner.filled"):
     partition: int
     remaining: int
     """Number of partitions that this node is still fetching."""
+    lost_partitions: tuple[LostPartitions, ...] = ()
+    """If the transfer found no complete replica, all partitions that now lack their earlier data."""
 
 
 class DrainProgressed(Struct, frozen=True, array_like=True, tag="drain.progress"):

@@ -50,7 +50,7 @@ from cluster.store.ring import Ring
 from cluster.store.sender import TransferSource
 from cluster.values.losses import Loss
 from cluster.values.members import NOBODY, Claim, NodeId
-from cluster.values.snapshot import TransferRow
+from cluster.values.snapshot import LostPartitions, TransferRow
 from cluster.values.versions import total_value_bytes as size_of
 
 
@@ -554,11 +554,13 @@ class Transfers:
         if transfer.only_drainers:
             return
         self._flag_possible_data_loss(transfer)
+        lost: tuple[LostPartitions, ...] = ()
         if not transfer.merged:
             self._record_empty_start(transfer)
+            lost = self.losses.status_rows()
         self.receiving.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
-        self._out.emit(PartitionFilled(transfer.partition, len(self.receiving)))
+        self._out.emit(PartitionFilled(transfer.partition, len(self.receiving), lost))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
     def _record_empty_start(self, transfer: PartitionTransfer) -> None:

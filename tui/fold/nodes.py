@@ -267,6 +267,8 @@ def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeV
 
 
 def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
+    if payload.lost_partitions and node.lost_partitions is not None:
+        node = replace(node, lost_partitions=payload.lost_partitions)
     if not payload.remaining:
         return replace(node, filling=0, filling_partitions=(), waiting_on="", transfers={})
     return replace(

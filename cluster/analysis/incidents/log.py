@@ -674,7 +674,6 @@ def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:
         and old.trees == new.trees
         and old.lost_partitions == new.lost_partitions
         and old.copies_master == new.copies_master
-        and not old.has_unreported_transfer
     )
 
 

@@ -158,15 +158,8 @@ class ObservedNode(Struct, frozen=True):
     """The master that the node follows, in the architectures that elect one."""
     lost_partitions: tuple[LostPartitions, ...] | None = None
     """The partitions that lack their earlier data, or None if the node doesn't report them."""
-    filled_at: int = 0
-    """Time at which the node last finished receiving a partition."""
     copies_master: bool = False
     """Whether the node requested pages of a full copy of the data in its last reporting interval."""
-
-    @property
-    def has_unreported_transfer(self) -> bool:
-        """Whether the node has yet to report if its last transfer found any data."""
-        return self.lost_partitions is not None and self.reported_at < self.filled_at
 
     @property
     def is_merging(self) -> bool:
@@ -486,7 +479,8 @@ def _apply_node_fact(
         case RingChanged():
             node = _apply_ring_change(node, payload)
         case PartitionFilled():
-            node = replace(node, pending_partitions=payload.remaining, filled_at=fact.at)
+            lost = payload.lost_partitions or node.lost_partitions
+            node = replace(node, pending_partitions=payload.remaining, lost_partitions=lost)
         case HintStored() | HintsDelivered():
             depth = payload.depth if isinstance(payload, HintStored) else payload.remaining
             node = replace(node, hints={**node.hints, payload.target: depth})

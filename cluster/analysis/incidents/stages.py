@@ -511,7 +511,6 @@ def _end_convergence_or_wait(update: IncidentUpdate, since: TimeUs, *, rejoined:
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
     stale = [n for n in live if cluster.node(n).reported_at < since]
-    stale = stale or [n for n in live if cluster.node(n).has_unreported_transfer]
     subject_node = cluster.node(update.subject)
     if len(views) > 1:
         update.set_wait_reason(

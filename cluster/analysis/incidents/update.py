@@ -159,11 +159,8 @@ class IncidentUpdate:
         self.set_wait_reason(name, waiting, code="transfers", nodes=receivers)
 
     def end_rebuild(self, side: Collection[NodeId]) -> None:
-        """End the "rebuilt" stage, once the nodes have reported what their transfers found."""
-        nodes = [self.cluster.node(name) for name in side]
-        if any(node.has_unreported_transfer for node in nodes):
-            self.set_wait_reason("rebuilt", "fresh reports", code="reports")
-        elif self.fact.node in side:
+        """End the "rebuilt" stage. Its witness stays on the side that has rebuilt the replicas."""
+        if self.fact.node in side:
             self.end_stage("rebuilt", self.fact.at, self.fact.node)
         else:
             self.end_stage("rebuilt", self.fact.at)

@@ -133,9 +133,17 @@ def reads(run: ScenarioRun, seen: Observation) -> Faults:
             yield f"{text!r} is ticked, but no side can read {sorted(unread)}"
 
 
+def green_ring(run: ScenarioRun, seen: Observation) -> Faults:
+    if summarise_cluster(seen.scene).status_role == "good":
+        for requests in run.requests.values():
+            if requests.read != run.partitions:
+                yield f"the picture's status is green, but reads through {requests.node} fail"
+
+
 def sides(run: ScenarioRun, seen: Observation) -> Faults:
     """Check the partitions that the Sides and Checks panels call readable and writable."""
-    for side in assess(seen.scene.view, seen.scene.now).sides:
+    assessment = assess(seen.scene.view, seen.scene.now)
+    for side in assessment.sides:
         requests = run.requests.get(frozenset(side.nodes))
         if requests is None:
             yield f"the side {side.nodes} doesn't exist"
@@ -144,8 +152,11 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
             continue  # The result depends on the node that a client uses.
         # A primary serves one request at a time, so an absent worker delays all requests.
         is_blocked = run.scenario.architecture == "primary" and side.writable != run.partitions
+        # Nodes also report a partition if an unreachable node owned it only briefly, because that
+        # node might have accepted writes. A leftover copy can then still have the marker.
+        uncertain = assessment.started_empty - side.readable
         for verb, shown, real in (
-            ("read", side.readable, requests.read),
+            ("read", side.readable, requests.read - uncertain),
             ("write", side.writable, requests.written),
         ):
             if shown - real and not is_blocked:
@@ -181,7 +192,7 @@ FRAME_CHECKS: Final = (
     explanations,
     one_value_per_quantity,
 )
-REQUEST_CHECKS: Final = (reads, sides, verdict)
+REQUEST_CHECKS: Final = (reads, green_ring, sides, verdict)
 
 
 def _check_frame(run: ScenarioRun) -> Faults:

@@ -21,6 +21,7 @@ from tui.screens.panels.event_list import drop_clauses_to_fit, merged_event_rows
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import fit_sentence
 from tui.status.details.stale_reads import annotate_stale_read
+from tui.status.state.assessment import assess
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import CausalTrace, build_trace, operation_result, trace_roots
 from tui.status.stories.trace_index import TraceIndex
@@ -56,6 +57,17 @@ def test_only_replica_is_missing_whenever_it_dies_between_two_reports(offset_ms:
     *_, scene = scenes
     (incident,) = scene.view.incidents
     assert incident.stage("rebuilt").missing == len(run.observations[-1].missing) > 0
+
+
+def test_missing_data_is_not_called_reachable_after_any_fact() -> None:
+    run = ScenarioRun(Scenario(("kill n3", 8), nodes=3, replicas=1, partitions=16))
+    *_, scene = run.scenes()
+    run.world.run(run.world.now + 2 * SECOND)
+    view = scene.view
+    for fact in run.simulation.take_facts():
+        view = fold(view, [fact])
+        assert not assess(view, view.at).is_all_data_reachable
+    assert view.incidents[0].ended
 
 
 def test_rebuilt_replicas_are_those_that_the_node_had() -> None:

@@ -11,12 +11,11 @@ from msgspec import Struct
 
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.config import SECOND
-from cluster.values.faults import FAULTS
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
-from tui.screens.panels.ring_state import sides_in_order
+from tui.screens.panels.ring_state import has_faulty_links, sides_in_order
 from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
@@ -240,7 +239,7 @@ def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     # Only the nodes that are out of reach might have the latest writes.
     if assessment.is_split or assessment.below_quorum or not assessment.is_all_data_reachable:
         return "open", "reads can miss recent writes"
-    if any(FAULTS[fault.kind].affects_network for fault in assessment.view.casebook.lives.faults):
+    if has_faulty_links(assessment.view):
         return "open", "some links are faulty"
     return "yes", f"{total} of {total} partitions readable"
 

@@ -35,6 +35,7 @@ from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
     down_owner_by_fallback_node,
+    has_faulty_links,
     has_masters,
     highlighted_key_location,
     master_role_name,
@@ -444,7 +445,9 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         count, symbol, role = critical, glyphs.dead, "bad"
     elif degraded:
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
-    elif assessment.has_lost_data:
+    elif assessment.is_split and not assessment.is_external:
+        return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
+    elif assessment.has_lost_data or has_faulty_links(scene.view):
         return ["all replicas up", "all up"], "muted"
     else:
         return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
@@ -470,7 +473,8 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
     elif masters:
         status, role = f"{word} {shorten(masters[0], 14)}", "good"
-        if unhealthy or not (assessment.is_external or assessment.is_all_data_reachable):
+        is_reachable = assessment.is_all_data_reachable and not has_faulty_links(view)
+        if unhealthy or not (assessment.is_external or is_reachable):
             role = "warn"
     elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"

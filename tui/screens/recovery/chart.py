@@ -544,7 +544,7 @@ def impact_metrics(
 
         worst = int(max(map(count_partitions, samples)))
         if worst or (up >= replicas - 2 and not split and architecture != "primary"):
-            role = "" if not worst else "warn" if up == replicas - 1 else "bad"
+            role = "" if not worst else "warn" if 0 < up == replicas - 1 else "bad"
             amount = f"max {format_partitions(ring, worst)}"
             short = " ".join(amount.split()[:2])
             figure = first_fitting([amount, short], FIGURE_COLUMNS - 1)
