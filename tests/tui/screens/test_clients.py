@@ -12,6 +12,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.scene import Scene
+from tui.screens.overview.screen import paint
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.view.clients import PERIODS_MAX
 from tui.view.model import LAB, ClusterView
@@ -91,6 +92,12 @@ def test_lost_writes_stay_in_view_for_longer_than_a_minute() -> None:
 def test_affected_node_of_a_large_cluster_keeps_its_own_lane() -> None:
     rows = panel(run(*["aaaa"] * 29, "arra"))[2:-1]
     assert [row.split()[0] for row in rows] == ["n1", "n2", "n3", "n4", "n30", "25"]
+
+
+def test_overview_shows_the_panel_and_the_loss() -> None:
+    view = then(run("aaaa"), LOSS)
+    rows = ["".join(row) for row in paint(Scene(view, view.at), 80, 24).chars]
+    assert any("Clients" in row and "50 lost" in row for row in rows)
 
 
 def test_history_is_bounded() -> None:

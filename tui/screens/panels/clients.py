@@ -41,6 +41,8 @@ LANES_MAX: Final = 6
 """Number of lanes for which a screen makes room. Further nodes share the last lane."""
 SPAN_MIN_US: Final = 20 * SECOND
 SPAN_US: Final = 60 * SECOND
+FAULTS_SPAN_US: Final = 120 * SECOND
+"""Time for which a fault stays in view."""
 SPAN_MAX_US: Final = 600 * SECOND
 """The time axis grows from `SPAN_US` to this length to keep lost writes in view."""
 OUTAGE_MIN_US: Final = SECOND // 5
@@ -115,6 +117,8 @@ def _time_range(view: ClusterView, audit: WritesAudited) -> tuple[int, int]:
     """Return the start and the length of the time axis."""
     end = view.clients.counted_at
     began = end - SPAN_US
+    if faults := _fault_markers(view, end - FAULTS_SPAN_US):
+        began = min(began, faults[0].at - 5 * SECOND)
     for span in audit.spans:
         if span.last_at > end - SPAN_MAX_US:
             began = max(end - SPAN_MAX_US, min(began, span.first_at))
@@ -159,8 +163,9 @@ def _fault_markers(view: ClusterView, since: int) -> list[FaultMarker]:
     markers: list[FaultMarker] = []
     for mark in view.marks:
         if mark.kind in ("fault", "heal") and mark.at >= since:
-            without_hosts = " ".join(word.partition("@")[0] for word in mark.label.split())
-            markers.append(FaultMarker(mark.at, mark.kind == "fault", (without_hosts,)))
+            words = [word.partition("@")[0] for word in mark.label.split()]
+            labels = " ".join(words), " ".join(words[1:])
+            markers.append(FaultMarker(mark.at, mark.kind == "fault", labels))
     return markers
 
 
