@@ -299,3 +299,9 @@ def test_recovery_with_an_unreadable_key_waits_for_a_further_voter():
         finish_reading(node)
     acknowledge(node)
     assert write(node).key == KEY
+
+
+def test_master_keeps_no_value_in_memory_after_its_last_write_is_committed():
+    node = master()
+    node.receive(B, Accepted(write(node).number, 2))
+    assert node.core.policy._writes._keys == {}

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import MemberChanged, SuspicionRefuted, TransfersQueued
-from cluster.inputs import DnsChanged, ForgetCommand
+from cluster.inputs import DnsChanged, ForgetCommand, TimerFired
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.membership import LEFT_RETENTION_US
 from cluster.messages import Gossip, Ping, PushPull
@@ -276,3 +276,10 @@ def test_node_halts_if_a_peer_has_seen_more_commits_than_it_counts(field, commit
     node.restart(commits=commits)
     node.receive(B, PushPull((), True, **{field: 5}))
     assert node.halts == halts
+
+
+@pytest.mark.parametrize("timer", ["suspect", "evict"])
+def test_outdated_timer_does_not_affect_a_live_member(timer):
+    node = ScriptedNode()
+    node.handle(TimerFired((timer, B), node.now))
+    assert node.members.state(B) is ALIVE

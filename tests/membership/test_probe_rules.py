@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import DEMO
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
-from cluster.membership.gossip_queue import SKIPPED_CLAIMS_MAX, GossipQueue, max_encoded_size
+from cluster.membership.gossip_queue import (
+    CLAIM_BYTES_MIN,
+    SKIPPED_CLAIMS_MAX,
+    GossipQueue,
+    max_encoded_size,
+)
 from cluster.membership.suspicion import REFUSAL_VALID_US
 from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.values.members import NodeId
@@ -195,3 +201,19 @@ def test_packet_is_full_after_too_many_updates_did_not_fit(large, taken):
         queue.add(claim(f"n{index}", accuser=NodeId("x" * 64)))
     queue.add(claim(B))
     assert len(queue.take_updates(max_encoded_size(claim(B)), 5)) == taken
+
+
+def test_ping_carries_the_suspicion_even_after_its_gossip_has_ended():
+    node = ScriptedNode(members=(A, B))
+    node.mark(B, SUSPECT)
+    for _ in range(CONFIG.retransmit_mult):
+        node.fire("gossip")
+    node.fire("probe")
+    assert node.sends(Ping)[0].packet.claims == (node.members.claims[B],)
+
+
+@pytest.mark.parametrize(("free_bytes", "taken"), [(CLAIM_BYTES_MIN - 1, 0), (CLAIM_BYTES_MIN, 1)])
+def test_packet_with_less_than_the_minimum_of_free_space_is_full(free_bytes, taken):
+    queue = GossipQueue(1)
+    queue.add(replace(claim(B), name="b", gossip="b:1", http_address="b:2"))
+    assert len(queue.take_updates(free_bytes, 5)) == taken

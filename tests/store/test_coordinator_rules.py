@@ -6,13 +6,16 @@ import pytest
 
 from cluster.config import MS, SECOND
 from cluster.facts import OperationFinished, OperationStarted
+from cluster.inputs import ForgetCommand
 from cluster.messages import (
     DeleteRequest,
     Forward,
+    Forwarded,
     GetRequest,
     Precondition,
     PutRequest,
     ReadResponse,
+    Relay,
     ReplicaRead,
     ReplicaWrite,
     UpdateRequest,
@@ -22,7 +25,7 @@ from cluster.store.conditions import CONDITION_GUARD, check_precondition
 from cluster.store.operations import REQUESTED_TRACES_PER_S, ReplyTo
 from cluster.values.crdt import RegisterSet, SetAdd, SetRemove
 from cluster.values.versions import EMPTY
-from tests.scripted import DELETED, KEY, KEY2, NEW, OLD, A, B, C, D, E, ScriptedNode
+from tests.scripted import DEAD, DELETED, KEY, KEY2, NEW, OLD, A, B, C, D, E, ScriptedNode
 
 REMOVAL = UpdateRequest(KEY, SetRemove(("x",)))
 LIMITS = {"key_bytes_max": 6, "value_bytes_max": 2}
@@ -195,3 +198,19 @@ def test_successful_operation_is_not_counted_as_failed():
     node = ScriptedNode()
     node.ask(PutRequest(KEY, b"", w=1))
     assert node.core.coordinator.operations.latencies.take_interval_rates().failed == 0
+
+
+def test_relayed_removal_is_forwarded_like_the_request_of_a_client():
+    node = ScriptedNode(E)
+    node.receive(D, Relay(7, REMOVAL))
+    assert (node.recipients(Forward), node.recipients(ReplicaRead)) == ([A], [])
+
+
+def test_response_for_a_member_that_was_discarded_meanwhile_is_dropped(monkeypatch):
+    monkeypatch.setattr("cluster.membership.membership.FORGOTTEN_MAX", 0)
+    node = ScriptedNode()
+    node.receive(E, Forward(7, DeleteRequest(KEY)))
+    node.mark(E, DEAD)
+    node.ask(ForgetCommand((E,)))
+    node.time_out_operations()
+    assert node.recipients(Forwarded) == []

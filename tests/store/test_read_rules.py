@@ -284,3 +284,14 @@ def test_replica_reports_whether_it_is_an_owner(name, owner):
     node = ScriptedNode(name)
     node.receive(B, ReplicaRead(7, 0, KEY))
     assert node.expect(ReplicaValue, B).owner == owner
+
+
+def test_late_quorum_after_an_incomplete_replica_also_waits_for_a_slow_owner():
+    node = ScriptedNode(E)
+    node.ask(GetRequest(KEY, r=1))
+    node.time_out_replicas()
+    read = node.expect(ReplicaRead, A, B, C, D)
+    respond(node, read, EMPTY, A, receiving=True)
+    respond(node, read, OLD, D, C)
+    respond(node, read, NEW, B)
+    assert node.reply().versions == NEW

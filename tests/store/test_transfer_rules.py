@@ -330,3 +330,12 @@ def test_former_owner_is_not_complete_for_a_process_that_gossip_has_not_describe
     node = ScriptedNode(E)
     node.receive(B, Fetch(7, 0, node.core.placement.ring.digest, b""), epoch=EPOCH + 1)
     assert not node.expect(FetchPage, B).complete
+
+
+def test_blocked_transfer_reads_a_member_outside_the_ring_once_per_attempt():
+    node = new_owner((A, B, C, D))
+    node.mark(C, DEAD)
+    node.mark(E, ALIVE, draining=True)
+    for source in (B, E):
+        send_page(node, source, complete=False)
+    assert (status(node).state, node.recipients(Fetch)) == ("waiting", [])

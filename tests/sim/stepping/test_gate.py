@@ -229,3 +229,11 @@ def test_both_nodes_notice_the_end_of_a_connection(nodes, reason, monkeypatch):
     else:
         nodes.apply("drop n1 n2 read")
     assert noticed == {"n1": reason, "n2": "closed"}
+
+
+def test_command_that_names_a_message_takes_the_oldest_even_if_it_is_blocked(nodes):
+    nodes.hold(body=DrainAsk(1, ()))
+    nodes.apply("hold n1 n3 read")
+    blocked, free = nodes.send(), nodes.send("n1", "n3")
+    nodes.apply("drop n1 * read")
+    assert (blocked.fate, free.fate) == ("dropped", "held")

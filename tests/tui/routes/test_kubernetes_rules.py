@@ -204,3 +204,10 @@ def test_hosts_keep_the_given_form_as_far_as_each_pod_has_it(given, listed):
     pods = parse_pods(json.dumps({"items": [complete, {"metadata": {"name": "b"}}]}).encode())
     url = replace_url_hosts_with_pods(f"redis://{given}", pods, "prod", allows_credentials=True)
     assert url == f"redis://{listed}"
+
+
+async def test_connection_to_a_running_pod_causes_no_list(kubectl):
+    async with established() as tunnel:
+        kubectl.now += 2 * RETRY_S
+        await tunnel._connect(DB)
+        assert kubectl.count("pods") == 1

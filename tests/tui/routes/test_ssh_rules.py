@@ -180,3 +180,18 @@ def test_echo_that_a_prompt_turned_off_is_restored(monkeypatch):
             None,
             termios.ECHO,
         )
+
+
+@pytest.mark.real
+async def test_watchdog_does_not_kill_the_process_id_of_a_program_that_has_exited(
+    monkeypatch, tmp_path
+):
+    result = tmp_path / "result"
+    result.touch()
+    recorder = 'exec 3<&0; (read -r _ <&3 && echo released || echo kill) >"$3" 2>&1 &'
+    monkeypatch.setattr("tui.routes.programs._WATCHDOG", recorder)
+    async with asyncio.timeout(10):
+        async with run_program(["sh", str(result)], print) as program:
+            await program.exited.wait()
+        await until(result.read_text)
+    assert result.read_text() == "released\n"
