@@ -270,13 +270,15 @@ def _fitting_stage_indexes(stages: list[IncidentStage], rows: int) -> list[int]:
 
 
 def _metrics_that_fit(
-    metrics: list[ImpactMetric], stage_count: int, rows: int
+    scene: Scene, metrics: list[ImpactMetric], stage_count: int, rows: int
 ) -> list[ImpactMetric]:
     """Choose the metrics to show below the recovery stages in the chart. If rows are scarce,
     metrics that stayed at zero are dropped.
     """
     if stage_count + len(metrics) > rows:
         metrics = [cost for cost in metrics if cost.role or any(cost.series)]
+    if scene.view.clients.lanes:  # The Clients panel shows the impact, so stages come first.
+        return metrics[: max(0, rows - stage_count)]
     return metrics[: max(0, rows - min(stage_count, STAGE_ROWS_MIN))]
 
 
@@ -306,9 +308,7 @@ def paint_chart(
     if incident is not None:
         covered = _extend_incident_end(incident, measured)
         axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
-        costs = _metrics_that_fit(impact_metrics(scene, axis, incident), len(stages), rows)
-        if scene.view.clients.lanes:  # The Clients panel shows the impact, so stages come first.
-            costs = costs[: max(0, rows - len(stages))]
+        costs = _metrics_that_fit(scene, impact_metrics(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
     _paint_headings(
