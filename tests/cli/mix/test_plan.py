@@ -28,6 +28,11 @@ def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
     assert all(step.hold_s > 75 for step in steps if step.fault.order in ("pause", "partition"))
 
 
+def test_rolling_restart_is_audited_only_at_its_end() -> None:
+    steps = default_fault_steps(BeamOptions(Path(), nodes=3))
+    assert [step.continues for step in steps[2:8] if step.settles] == [True, True, False]
+
+
 @pytest.mark.parametrize(("nodes", "minority"), [("ba", "b"), ("bca", "b"), ("caebd", "ca")])
 def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) -> None:
     steps = default_fault_steps(BeamOptions(Path(), nodes=len(nodes)))
@@ -82,6 +87,11 @@ def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
         ("", 1, "Elixir is not installed"),
         ("--record new.rec", 1, "Elixir is not installed"),
         ("lib", 2, "mix.exs"),
+        ("--strict", 2, "--check"),
+        ("--rate 5", 2, "--workload"),
+        ("--check --max-outage 5", 2, "--workload"),
+        ("--workload absent.exs", 2, "absent.exs"),
+        ("--workload lib", 2, "lib"),
         ("--json", 2, "--check"),
         ("--inject 5 heal", 2, "--check"),
         ("--check --inject 5 kill n4", 2, "n4"),

@@ -27,6 +27,8 @@ DEFAULT_RATE: Final = 10
 FIRST_IDS: Final = range(2 * 10**15, 8 * 10**15)
 """A run counts up from a random one of these IDs. A double represents all IDs exactly."""
 REPORT_EVERY_S: Final = 0.25
+CATCH_UP_S: Final = 0.1
+"""The longest delay whose writes are still sent. It limits the burst after a stall."""
 POLL_S: Final = 0.05
 EXAMPLE_IDS_MAX: Final = 10
 
@@ -127,7 +129,7 @@ class Workload:
             for outcomes in targets:
                 if self._is_writing and outcomes.node not in self._waiting_for_setup:
                     self._writes.spawn(self._write_through(outcomes))
-            due = max(due + 1 / self.rate, loop.time())
+            due = max(due + 1 / self.rate, loop.time() - CATCH_UP_S)
             await asyncio.sleep(due - loop.time())
 
     async def _write_through(self, outcomes: NodeOutcomes) -> None:
