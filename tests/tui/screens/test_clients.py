@@ -8,6 +8,7 @@ from cluster.config import SECOND
 from cluster.facts import Fact, FaultInjected, Payload, WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites, WriteSpan
+from tests.tui.story import QUIET, view_at
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.fold.fold import fold
@@ -112,3 +113,10 @@ def test_panel_stays_inside_any_box() -> None:
         paint_clients_panel(frame, Scene(view, view.at), Box(0, 0, width, height))
         outside = [row[width:] for row in frame.chars] + frame.chars[height:]
         assert not "".join(map("".join, outside)).strip(), (width, height)
+
+
+def test_lost_writes_set_the_badge_while_all_nodes_are_up() -> None:
+    healthy = view_at(QUIET)
+    lost = fold(healthy, [Fact(LAB, QUIET, 1, QUIET, QUIET, LOSS)])
+    for view, badge in ((healthy, "HEALTHY"), (lost, "DATA LOSS")):
+        assert badge in "".join(paint(Scene(view, QUIET), 80, 24).chars[1])
