@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
-NEWER_OPTIONS: Final = ("--replicas", "--restored", "--json-errors")
+NEWER_OPTIONS: Final = ("--replicas", "--restored", "--json-errors", "--accept-loss")
 """Options that share a prefix with an older option of the same command, the oldest first."""
 
 

@@ -14,7 +14,7 @@ from cluster.api.access import AccessTokens
 from tui.cli.errors import CommandError
 from tui.cli.settings import read_settings
 
-RELEASED_COMMANDS = Path(__file__).parents[1] / "compat" / "72649a08" / "commands.json"
+RELEASES = Path(__file__).parents[1] / "compat"
 NODE = "node --name n1 --data d"
 
 
@@ -64,9 +64,12 @@ def test_both_names_of_an_option_have_the_same_effect(
     assert list(action.option_strings) == [standard, original]
 
 
-def test_every_abbreviation_of_the_last_release_selects_the_same_option() -> None:
+@pytest.mark.parametrize("release", ["72649a08", "90ce9053"])
+def test_every_abbreviation_of_a_release_selects_the_same_option(release: str) -> None:
     checked = 0
-    for command, arguments in json.loads(RELEASED_COMMANDS.read_text()).items():
+    for command, arguments in json.loads(
+        (RELEASES / release / "commands.json").read_text()
+    ).items():
         # The parser adds the options of `kv update` lazily, so the saved list lacks them.
         if command == "kv update":
             continue

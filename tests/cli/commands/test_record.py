@@ -100,7 +100,8 @@ def test_repair_on_a_full_disk_keeps_the_file_and_reports_its_path(
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limit)
         signal.signal(signal.SIGXFSZ, handler)
-    assert (code, text.count("\n")) == (1, 1)
+    assert code == 1
+    assert "ulimit -f" in text
     assert str(path) in text
     assert "File too large" in text
     assert f" {tmp_path}. " in text

@@ -287,5 +287,5 @@ def test_a_long_run_keeps_no_growing_history(monkeypatch: pytest.MonkeyPatch) ->
     play(session, START + 9 * SECOND)
     world = session.simulation.world
     nodes = [host.node for host in world.hosts.values() if host.node is not None]
-    assert max(node.replica._archive._count for node in nodes) == 2
+    assert max(node.replica.receipts.archive._count for node in nodes) == 2
     assert world.marks == []
