@@ -25,6 +25,8 @@ class WriteAttempts:
         """The nodes that have had an attempt since the last report, or that have an outage."""
         self._acknowledgements: dict[str, tuple[NodeId, int]] = {}
         """The node and the time of each key's latest acknowledgement. The quiz reuses its keys."""
+        self._audited: dict[str, tuple[NodeId, int]] = {}
+        """The acknowledgement that each key had when an audit last began to read it."""
 
     def record(
         self, node: NodeId, key: str, outcome: OperationOutcome, began: int, ended: int
@@ -55,6 +57,11 @@ class WriteAttempts:
             current_outage_us=tracker.current_outage(now).duration_us,
         )
 
+    def begin_audit_read(self, key: str) -> None:
+        """Note which write the audit checks. The key can be written again before the audit ends."""
+        if key in self._acknowledgements:
+            self._audited[key] = self._acknowledgements[key]
+
     def audit_report(
         self, checked: int, *, lost: Sequence[str], unreadable: Sequence[str]
     ) -> WritesAudited:
@@ -65,9 +72,9 @@ class WriteAttempts:
         )
 
     def _spans(self, keys: Sequence[str], state: WriteState) -> list[WriteSpan]:
-        known = self._acknowledgements.keys() & keys
+        known = self._audited.keys() & keys
         spans: list[WriteSpan] = []
-        for node, at in sorted(self._acknowledgements[key] for key in known):
+        for node, at in sorted(self._audited[key] for key in known):
             if spans and spans[-1].node == node and at - spans[-1].last_at <= SPAN_GAP_US:
                 spans[-1] = WriteSpan(node, spans[-1].first_at, at, spans[-1].count + 1, state)
             else:

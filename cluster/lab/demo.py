@@ -188,6 +188,8 @@ class Demo:
         """Check for lost writes by reading back quiz answers that the cluster acknowledged. Report
         the answers that can't be read. `sample_size` is the number of answers to check, and 0 means all.
         """
+        # The automatic audit would replace this result with that of another sample.
+        await cancel_and_wait(self._audit_task)
         return await self.workload.check_lost_writes(sample_size)
 
     async def run_quiz_room(self, room: str, durability: Durability) -> OutcomeMessage:

@@ -414,6 +414,7 @@ class Workload:
 
         async def verify_next_keys() -> None:
             for key in waiting:
+                self._write_attempts.begin_audit_read(key)
                 before = self.ledger.valid_read_values(key)
                 reading = await self._read_with_retries(key)
                 if reading is None:

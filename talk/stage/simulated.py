@@ -179,6 +179,7 @@ class SimulatedBackend:
         return self._master
 
     def _apply_action(self, world: InteractiveSim, action: UserAction) -> ActionSummary:
+        world.players.is_auditing = True
         try:
             return world.apply_action(action)
         except FaultRefusedError as error:
@@ -225,6 +226,7 @@ class SimulatedBackend:
         return f"counted the answers in {room}"
 
     def _check_for_lost_writes(self, world: AuditedSimulation) -> ActionSummary:
+        world.players.is_auditing = True
         with world.tolerate_one_node_down():
             description = "a stable cluster; end the faults before `audit`"
             self._run_until(world.is_stable, AUDIT_WITHIN_US, description)
@@ -232,6 +234,8 @@ class SimulatedBackend:
             world.players.check_for_lost_writes()
             description = "the audit to finish"
             self._run_until(lambda: world.players.audits > audits, AUDIT_WITHIN_US, description)
+        # Until the next fault, no other sample replaces the result that the slide's claims show.
+        world.players.is_auditing = False
         self.simulate_for(SECOND // 2)  # Wait for the next workload report.
         return f"read {world.players.audited:,} acknowledged answers back"
 

@@ -64,6 +64,9 @@ class ExpectedAnswer:
         """Values of later writes with an unknown outcome, which a read may also return."""
         self.busy = False
 
+    def valid_values(self) -> set[str | None]:
+        return {self.acknowledged, *self.possible}
+
 
 class QuizClients(KeyClients):
     """Simulated clients that write and read quiz answers while a user watches the simulation."""
@@ -95,6 +98,8 @@ class QuizClients(KeyClients):
         self._audits = 0
         self.audits = 0
         """Number of completed audits."""
+        self.is_auditing = True
+        """Whether audits start periodically, and report their results."""
         self.counts = 0
         """Number of completed room counts."""
 
@@ -231,7 +236,7 @@ class QuizClients(KeyClients):
 
     def _run_lost_write_checks(self) -> None:
         self._world.after(AUDIT_US, self._run_lost_write_checks)
-        if self._is_stable():
+        if self.is_auditing and self._is_stable():
             self.check_for_lost_writes()
 
     def check_for_lost_writes(self) -> None:
@@ -245,6 +250,8 @@ class QuizClients(KeyClients):
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
         chosen = indexes[: AUDIT_MAX + self._audits % 2]
+        # A read that overlaps a write may return the earlier value.
+        valid_before = {index: self._ledger[index].valid_values() for index in chosen}
         remaining = len(chosen)
         lost: list[str] = []
         unreadable: list[str] = []
@@ -252,13 +259,12 @@ class QuizClients(KeyClients):
         def on_done(op: KeyOperation) -> None:
             nonlocal remaining
             remaining -= 1
-            entry = self._ledger[op.client]
-            acceptable = {entry.acknowledged, *entry.possible}
+            acceptable = valid_before[op.client] | self._ledger[op.client].valid_values()
             if op.outcome != "ok":
                 unreadable.append(op.key)
             elif not acceptable & set(op.read_values):
                 lost.append(op.key)
-            if not remaining and self._is_stable():
+            if not remaining and self.is_auditing and self._is_stable():
                 self.audited, self._unreadable = len(chosen), len(lost)
                 self._world.emit(
                     self._write_attempts.audit_report(len(chosen), lost=lost, unreadable=unreadable)
@@ -266,6 +272,7 @@ class QuizClients(KeyClients):
                 self.audits += 1
 
         for index in chosen:
+            self._write_attempts.begin_audit_read(_key_name(index))
             self._send_read(index, on_done)
 
     # --- rooms -----------------------------------------------------------------------------------

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts import Fact, WritesAudited
+from cluster.sim.clients import quiz
 from cluster.sim.interactive.commands import AdvanceTime, Setup
-from cluster.sim.interactive.session import WatchSession
+from cluster.sim.interactive.session import InteractiveSim, WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
@@ -43,13 +46,16 @@ def test_only_the_lane_of_a_killed_node_has_its_outage() -> None:
         assert any("│ n2 " in row and "▆▁▁" in row for row in rows), size
 
 
-def test_lost_key_belongs_to_its_latest_acknowledgement() -> None:
+def test_lost_key_belongs_to_the_acknowledgement_before_its_read() -> None:
     attempts = WriteAttempts()
     attempts.record(N1, "a", "ok", 0, 1)
     attempts.record(N2, "a", "ok", 2, 3)
     attempts.record(N1, "a", "maybe", 4, 5)
     attempts.record(N2, "b", "ok", 6, 7)
     attempts.record(N2, "c", "ok", 8, 9 * SECOND)
+    for key in "abc":
+        attempts.begin_audit_read(key)
+    attempts.record(N1, "b", "ok", 10 * SECOND, 11 * SECOND)
     audit = attempts.audit_report(3, lost=["a", "b", "c"], unreadable=[])
     assert audit.spans == (WriteSpan(N2, 3, 7, 2), WriteSpan(N2, 9 * SECOND, 9 * SECOND, 1))
 
@@ -60,3 +66,17 @@ def test_outage_grows_until_the_node_leaves() -> None:
     assert attempts.take_report(10, [N1]).nodes[0].longest_outage_us == 10
     assert attempts.take_report(20, []).nodes[0].longest_outage_us == 20
     assert not attempts.take_report(30, []).nodes
+
+
+def test_writes_during_an_audit_are_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(quiz, "KEYS_MAX", 10)
+    simulation = InteractiveSim(Setup(1, 3, rooms=0, replicas=1))
+    world, players = simulation.world, simulation.players
+    world.run(START + 6 * SECOND)
+    for _ in range(30):
+        players.check_for_lost_writes()
+        for _ in range(10):
+            players.send_extra_write()
+        world.run(world.now + SECOND // 10)
+    payloads = [fact.payload for fact in simulation.take_facts()]
+    assert {each.lost for each in payloads if isinstance(each, WritesAudited)} == {0}
