@@ -1097,6 +1097,8 @@ class WritesCounted(Struct, frozen=True, array_like=True, tag="writes.count"):
     """The name of the workload's file, or an empty string for a built-in workload."""
     reads_back: bool = True
     """Whether the workload can read its writes back."""
+    awaits_audit: bool = False
+    """Whether a fault or a change of members has happened since the last complete audit."""
 
 
 class WritesAudited(Struct, frozen=True, array_like=True, tag="writes.audit"):
@@ -1117,6 +1119,9 @@ class WritesAudited(Struct, frozen=True, array_like=True, tag="writes.audit"):
     """Whether this is an audit of the quiz workload, which may read only a sample."""
     latest: FaultAudit | None = None
     """What this audit found that the earlier audits didn't."""
+    missing_on: tuple[NodeId, ...] = ()
+    """The nodes that don't find some of the missing writes."""
+    unreadable_on: tuple[NodeId, ...] = ()
 
 
 class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):

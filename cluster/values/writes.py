@@ -64,3 +64,5 @@ class FaultAudit(Struct, frozen=True):
     nodes: tuple[NodeAudit, ...] = ()
     spans: tuple[WriteSpan, ...] = ()
     example_ids: tuple[int, ...] = ()
+    not_serving: tuple[NodeId, ...] = ()
+    """The nodes whose outage hadn't ended when the audit began."""

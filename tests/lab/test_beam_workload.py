@@ -160,3 +160,14 @@ def test_file_from_windows_has_the_same_lines(encoding: str, tmp_path: Path) -> 
     path.write_text(source, encoding=encoding, newline="\r\n")
     file = WorkloadFile.read(path)
     assert (file.source, file.locate("read")) == (source, f"{path}:3")
+
+
+def test_ledger_remembers_which_nodes_lack_writes() -> None:
+    ledger = Ledger(writes_max=1)
+    for statuses in (("ok", "absent", "error"), ("ok", "ok", "error")):
+        (reading,) = audit(answering(*statuses), [AcknowledgedWrite(1, A, 0)])
+        reading.update_write()
+        ledger.add(reading.write)
+    assert (ledger.failing_nodes("missing"), ledger.failing_nodes("unreadable")) == ((B,), (C,))
+    Reading(ledger.writes[0], None, {}).update_write()
+    assert not ledger.failing_nodes("unreadable")

@@ -27,7 +27,12 @@ def apply_write_counts(clients: ClientsView, at: int, counts: WritesCounted) -> 
         lane = lanes.get(totals.node) or ClientLane(NodeWrites(totals.node))
         lanes[totals.node] = _extend_lane(lane, totals, clients.counted_at or at, at)
     return replace(
-        clients, lanes=lanes, source=counts.source, reads_back=counts.reads_back, counted_at=at
+        clients,
+        lanes=lanes,
+        source=counts.source,
+        reads_back=counts.reads_back,
+        counted_at=at,
+        awaits_audit=counts.awaits_audit,
     )
 
 

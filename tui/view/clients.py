@@ -40,3 +40,4 @@ class ClientsView(Struct, frozen=True, gc=False):
     audit: WritesAudited | None = None
     """The result of the latest audit."""
     audited_at: int = 0
+    awaits_audit: bool = False

@@ -30,7 +30,7 @@ def workload_result(audit: FaultAudit, *not_serving: NodeId) -> WorkloadResult:
         lost=audit.lost,
         missing=audit.missing,
         unreadable=audit.unreadable,
-        faults=[fault_result(audit, 1_000_000, list(not_serving))],
+        faults=[fault_result(replace(audit, not_serving=not_serving), 1_000_000)],
     )
 
 

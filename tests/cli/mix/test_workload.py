@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from cluster.facts import Fact, WritesAudited
@@ -126,6 +127,10 @@ def test_reported_loss_matches_the_files_that_were_lost(
         ]
     assert audits[-1].latest is not None
     assert audits[-1].latest.lost == len(lost)
+    for audit, printed in zip(audits, workload["faults"], strict=True):
+        recorded = json.loads(msgspec.json.encode(audit.latest))
+        assert len(recorded.pop("spans")) == len(printed.pop("spans"))  # Their clocks differ.
+        assert recorded == printed
 
 
 def test_normal_exits_and_copied_children_are_recognised(

@@ -89,7 +89,7 @@ class FaultTest:
             for fact in facts:
                 audit = fact.payload.latest if isinstance(fact.payload, WritesAudited) else None
                 if audit is not None and (audit.fault or audit.spans):
-                    self._report_audit(fault_result(audit, self._timeline.began, []))
+                    self._report_audit(fault_result(audit, self._timeline.began))
 
         self._timeline.is_reporting = True
         await self._session.stream_and_audit(observe_with_audits)

@@ -45,8 +45,7 @@ class FaultResult(Struct, frozen=True):
     nodes: tuple[NodeAudit, ...]
     spans: list[FailedWrites]
     example_ids: tuple[int, ...]
-    not_serving: list[NodeId]
-    """The nodes whose outage hadn't ended when the audit began."""
+    not_serving: tuple[NodeId, ...]
 
     @property
     def occasion(self) -> str:
@@ -102,7 +101,7 @@ class WorkloadResult(Struct, frozen=True):
         return gaps
 
 
-def fault_result(audit: FaultAudit, began: int, not_serving: list[NodeId]) -> FaultResult:
+def fault_result(audit: FaultAudit, began: int) -> FaultResult:
     """Convert the times of an audit to seconds since `began`."""
     spans = [
         FailedWrites(
@@ -114,7 +113,7 @@ def fault_result(audit: FaultAudit, began: int, not_serving: list[NodeId]) -> Fa
         )
         for span in audit.spans
     ]
-    return FaultResult(**(asdict(audit) | {"spans": spans, "not_serving": not_serving}))
+    return FaultResult(**(asdict(audit) | {"spans": spans}))
 
 
 class DataCheck:
@@ -132,12 +131,12 @@ class DataCheck:
         self._began = began
         await self.workload.start()
         audit = await try_workload(self.workload, self._timeout_s)
-        return self._record(audit, [each.node for each in audit.nodes if not each.acknowledged])
+        return self._record(audit)
 
     async def audit(self, fault: str) -> FaultResult:
         not_serving = await self.workload.wait_until_serving(self._serving_timeout_s)
         await self.workload.suspend_writes()
-        return self._record(await self.workload.audit(fault, self._timeout_s), not_serving)
+        return self._record(await self.workload.audit(fault, self._timeout_s, not_serving))
 
     async def resume(self) -> None:
         """Write again, so that the next fault meets writes that haven't been replicated yet."""
@@ -161,6 +160,6 @@ class DataCheck:
             faults=self._faults,
         )
 
-    def _record(self, audit: FaultAudit, not_serving: list[NodeId]) -> FaultResult:
-        self._faults.append(fault_result(audit, self._began, not_serving))
+    def _record(self, audit: FaultAudit) -> FaultResult:
+        self._faults.append(fault_result(audit, self._began))
         return self._faults[-1]

@@ -30,7 +30,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.assessment import assess
-from tui.status.state.client_writes import failed_write_counts
+from tui.status.state.client_writes import audit_gap, describe_state, failed_write_counts
 from tui.status.state.losses import write_audit_ran_before_recovery
 from tui.view.clients import PERIODS_MAX, ClientLane
 from tui.view.format import duration, short_number
@@ -134,19 +134,16 @@ def _status(scene: Scene, audit: WritesAudited) -> tuple[TextVariants, ColourRol
     view, glyphs = scene.view, SETS[scene.glyphs]
     if counts := failed_write_counts(audit):
         parts = [f"{count:,} {state}" for state, count in counts.items()]
-        variants = [f"{glyphs.no} {', '.join(parts)}", f"{glyphs.no} {parts[0]}"]
+        located = [f"{count:,} {describe_state(audit, state)}" for state, count in counts.items()]
+        variants = [f"{glyphs.no} {', '.join(texts)}" for texts in (located, parts, parts[:1])]
         return variants, "bad" if audit.lost or audit.missing else "warn"
     assessment = assess(view, scene.now)
     if assessment.has_lost_data:
         return [f"{glyphs.no} data was lost"], "bad"
     if assessment.unreachable:
         return ["some data is unreachable"], "warn"
-    if not view.clients.reads_back:
-        return ["not read back: the workload has no read/1", "not read back"], "warn"
-    if not audit.checked:
-        return ["not read back yet"], "muted"
-    if any(mark.at > view.clients.audited_at for mark in view.marks):
-        return ["not read back since the fault", "not read back yet"], "muted"
+    if gap := audit_gap(view):
+        return [gap, "not read back"], "muted" if view.clients.reads_back else "warn"
     return [f"{glyphs.yes} {audit.checked:,} read back"], "good"
 
 

@@ -42,6 +42,7 @@ from tui.screens.recovery.side_rings import netsplit_sides_with_rings, paint_rin
 from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and_lines, paint_lines
 from tui.status.details.stage_durations import earlier_incidents_with_same_fault
 from tui.status.state.assessment import assess
+from tui.status.state.client_writes import read_back_result
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import headline, missing_data_text
 from tui.view.format import counted, duration
@@ -244,6 +245,12 @@ def _explanation_title_and_body(
         )
         return "How recovery works", [(text, "muted")]
     titles, index = stage_titles(scene, stages), current_stage_index(stages)
+    read_back = read_back_result(scene.view)
+    if incident.ended and read_back is not None and read_back.state != "passed":
+        role = "bad" if read_back.state == "failed" else "warn"
+        took = duration(incident.ended - incident.began)
+        membership = f"{fault_label(scene, incident)}: the membership settled after {took}."
+        return "Outcome", [(f"{read_back.sentence}.", role), (membership, "muted")]
     if incident.ended:
         outcome = f"{headline(incident, scene.now)}."
         return "Outcome", [(outcome, ""), *_explain_out_of_order_stages(scene, stages, titles)]

@@ -16,6 +16,7 @@ from cluster.values.observed import SkippedCheck
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.assessment import Assessment
+from tui.status.state.client_writes import read_back_result
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import format_count, percent, skipped_text
 from tui.status.state.requirements import UnmetRequirement, fault_tolerance
@@ -43,16 +44,15 @@ def conclusions(
         unverified = unverified_checks(view, evidence, unread)
         if assessment.is_external and not alarms and not unread:
             findings = drop_none(unmet_requirement_alarm(evidence))
+    read_back = read_back_result(view)
+    is_calm = is_stable and not assessment.down
     if alarms or findings:
         findings += map(_skipped_check_finding, view.observed.skipped_checks)
     elif unverified:
         findings += map(_skipped_check_finding, unverified)
-    elif (
-        is_stable
-        and not assessment.down
-        and evidence.members
-        and not fault_tolerance(evidence).unmet
-    ):
+    elif is_calm and read_back is not None and read_back.state == "unverified":
+        findings.append(info_finding("check-skipped", read_back.sentence, subcode="writes-unread"))
+    elif is_calm and evidence.members and not fault_tolerance(evidence).unmet:
         findings.append(healthy_service_finding(view, membership, evidence))
         findings += drop_none(single_point_of_failure_finding(evidence))
     return findings, unverified

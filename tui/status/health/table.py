@@ -122,7 +122,7 @@ RULES: Final[tuple[Rule, ...]] = (
         data.check_client_writes,
         "critical",
         "The workload of `mix` can't find some acknowledged writes on any node.",
-        supersedes=_ROUTINE,
+        supersedes=(*_ROUTINE, "node-recovered"),
         state="DATA LOSS",
         needs_reports=False,
     ),
@@ -168,14 +168,14 @@ RULES: Final[tuple[Rule, ...]] = (
         data.check_client_writes,
         "critical",
         "The workload of `mix` finds some acknowledged writes on only some nodes.",
-        supersedes=_ROUTINE,
+        supersedes=(*_ROUTINE, "node-recovered"),
     ),
     Rule(
         "queries-refused/writes-unreadable",
         data.check_client_writes,
         "critical",
         "The workload of `mix` gets errors when it reads some acknowledged writes.",
-        supersedes=_ROUTINE,
+        supersedes=(*_ROUTINE, "node-recovered"),
     ),
     # --- Outages, and their causes ----------------------------------------------------------------
     _reported(
@@ -999,6 +999,16 @@ RULES: Final[tuple[Rule, ...]] = (
         "info",
         "A health check couldn't be performed, so the cluster might have a problem that isn't "
         "reported.",
+        state="UNVERIFIED",
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "check-skipped/writes-unread",
+        None,
+        "info",
+        "The workload of `mix` hasn't read its acknowledged writes back since the latest fault.",
+        supersedes=(*_ROUTINE, "node-recovered"),
         state="UNVERIFIED",
         tone="warn",
         shown="always",

@@ -35,6 +35,18 @@ class Reading(Struct, frozen=True):
     def is_new_failure(self) -> bool:
         return self.state is not None and self.state != self.write.state
 
+    def update_write(self) -> None:
+        """Store this result in the ledger's entry."""
+        write = self.write
+        write.state = self.state
+        write.was_read = True
+        write.is_due = False
+        absent = tuple(node for node, reply in self.failures.items() if reply.status == "absent")
+        if self.state == "missing":
+            write.failed_on = absent
+        else:
+            write.failed_on = tuple(node for node in self.failures if node not in absent)
+
 
 class Audit:
     def __init__(self, read: Read, nodes: Sequence[NodeId], *, has_all_nodes: bool) -> None:

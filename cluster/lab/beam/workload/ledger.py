@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterable
 from typing import Final
 
@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
-from cluster.values.members import NodeId
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.writes import WriteSpan, WriteState
 
 WRITES_MAX: Final = 100_000
@@ -28,6 +28,8 @@ class AcknowledgedWrite(Struct, gc=False):
     was_read: bool = False
     is_due: bool = True
     """Whether no audit has read the write since its acknowledgement or since the latest fault."""
+    failed_on: tuple[NodeId, ...] = ()
+    """The nodes on which the write is missing or unreadable."""
 
 
 class Ledger:
@@ -39,6 +41,7 @@ class Ledger:
         self._writes_max = writes_max
         self._retired_read_count = 0
         self._retired_spans: list[WriteSpan] = []
+        self._retired_failing: defaultdict[WriteState | None, set[NodeId]] = defaultdict(set)
 
     def add(self, write: AcknowledgedWrite) -> None:
         self.writes.append(write)
@@ -47,6 +50,7 @@ class Ledger:
         oldest = self.writes.popleft()
         self.retired_count += 1
         self._retired_read_count += oldest.was_read
+        self._retired_failing[oldest.state].update(oldest.failed_on)
         self._retired_spans += spans_of([oldest])
         if len(self._retired_spans) > 2 * SPANS_MAX:
             self._retired_spans = _merge_spans(self._retired_spans)
@@ -57,6 +61,14 @@ class Ledger:
 
     def read_count(self) -> int:
         return self._retired_read_count + sum(write.was_read for write in self.writes)
+
+    def failing_nodes(self, state: WriteState) -> tuple[NodeId, ...]:
+        """Return the nodes on which any write of the whole run is missing, or unreadable."""
+        nodes = set(self._retired_failing[state])
+        for write in self.writes:
+            if write.state == state:
+                nodes.update(write.failed_on)
+        return tuple(sorted(nodes, key=natural_sort_key))
 
     def failed_spans(self) -> list[WriteSpan]:
         """Return the writes of the whole run that are lost, missing or unreadable."""

@@ -7,10 +7,12 @@ from collections import deque
 from random import Random
 from typing import Final
 
+from cluster.config import SECOND
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.workload.runner import Workload
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.members import NodeId
 
 QUIET_S: Final = 5.0
 """The time without a fault before each audit."""
@@ -19,6 +21,8 @@ SAMPLE_SIZE: Final = 100
 """Number of older writes that an audit reads if there was no fault."""
 FAULTS_NAMED: Final = 4
 CONNECT_TIMEOUT_S: Final = 30.0
+NOT_SERVING_US: Final = SECOND
+"""The time without an acknowledgement after which a node counts as not serving."""
 POLL_S: Final = 0.1
 
 
@@ -71,6 +75,7 @@ class AuditMonitor:
                         auditing.result()
             finally:
                 await cancel_and_wait(auditing)
+            self._workload.awaits_audit = True
             for name in sorted(set(members).difference(self._lab.nodes.names())):
                 self._faults.append(f"the shutdown of {name}")
             while faults := faults_in_effect(self._lab):
@@ -87,12 +92,19 @@ class AuditMonitor:
             for write in self._rng.sample(ledger.writes, min(SAMPLE_SIZE, len(ledger.writes))):
                 write.is_due = True
             failed_before = self._failed_count()
-            audit = await self._workload.audit_due_writes(", ".join(self._faults), AUDIT_TIMEOUT_S)
+            audit = await self._workload.audit_due_writes(
+                ", ".join(self._faults), AUDIT_TIMEOUT_S, self._not_serving()
+            )
             if audit.unchecked > ledger.retired_count:
                 continue
             self._faults.clear()
+            self._workload.awaits_audit = False
             if self._failed_count() != failed_before:  # More writes may have gone or come back.
                 ledger.mark_all_due()
+
+    def _not_serving(self) -> list[NodeId]:
+        totals = self._workload.totals()
+        return [each.node for each in totals if each.current_outage_us >= NOT_SERVING_US]
 
     def _failed_count(self) -> int:
         return sum(span.count for span in self._workload.last_audit.spans)

@@ -48,6 +48,7 @@ class Workload:
         self.file = file
         self.rate = rate
         self.reads_back = False
+        self.awaits_audit = False
         self.ledger = Ledger()
         self.outcomes: dict[NodeId, NodeOutcomes] = {}
         self.first_id = secrets.choice(FIRST_IDS)
@@ -164,7 +165,9 @@ class Workload:
             await asyncio.sleep(REPORT_EVERY_S)
 
     def _emit_totals(self) -> None:
-        self._emit(WritesCounted(self.totals(), self.file.path.name, self.reads_back))
+        self._emit(
+            WritesCounted(self.totals(), self.file.path.name, self.reads_back, self.awaits_audit)
+        )
 
     # --- audits ----------------------------------------------------------------------------------
 
@@ -175,15 +178,19 @@ class Workload:
         has_all_nodes = len(nodes) == len(self.driver.lab.nodes.names())
         return Audit(self.read, nodes, has_all_nodes=has_all_nodes)
 
-    async def audit(self, after: str, timeout_s: float) -> FaultAudit:
+    async def audit(
+        self, after: str, timeout_s: float, not_serving: Sequence[NodeId] = ()
+    ) -> FaultAudit:
         """Read all acknowledged writes back, and return what changed since the previous audit.
 
         `after` names the faults. `last_audit` then has the totals of the whole run.
         """
         self.ledger.mark_all_due()
-        return await self.audit_due_writes(after, timeout_s)
+        return await self.audit_due_writes(after, timeout_s, not_serving)
 
-    async def audit_due_writes(self, after: str, timeout_s: float) -> FaultAudit:
+    async def audit_due_writes(
+        self, after: str, timeout_s: float, not_serving: Sequence[NodeId]
+    ) -> FaultAudit:
         self.driver.check_running()
         nodes = self.driver.running_nodes()
         await asyncio.gather(*map(self.driver.set_up, nodes))
@@ -191,9 +198,7 @@ class Workload:
         readings = await self.new_audit(nodes).run(due, timeout_s)
         failures = [reading for reading in readings if reading.is_new_failure]
         for reading in readings:
-            reading.write.state = reading.state
-            reading.write.was_read = True
-            reading.write.is_due = False
+            reading.update_write()
         spans = spans_of(reading.write for reading in failures)
         counts = count_by_state(spans)
         result = FaultAudit(
@@ -206,6 +211,7 @@ class Workload:
             nodes=tuple(self._node_audit(node, failures) for node in self.outcomes),
             spans=tuple(spans),
             example_ids=tuple(sorted(each.write.id for each in failures)[:EXAMPLE_IDS_MAX]),
+            not_serving=tuple(not_serving),
         )
         self._emit_audit(result)
         return result
@@ -242,6 +248,8 @@ class Workload:
             spans=tuple(spans),
             after=self.last_audit.after if is_earlier_failure else result.fault,
             latest=result,
+            missing_on=self.ledger.failing_nodes("missing"),
+            unreadable_on=self.ledger.failing_nodes("unreadable"),
         )
         self._emit_totals()
         self._emit(self.last_audit)

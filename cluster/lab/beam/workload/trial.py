@@ -31,7 +31,8 @@ async def try_workload(workload: Workload, timeout_s: float) -> FaultAudit:
         for node in workload.driver.running_nodes():
             for offset in UNWRITTEN_OFFSETS:
                 await _check_unwritten_id(workload, node, workload.first_id + offset)
-    audit = await workload.audit("", timeout_s)
+    not_serving = [totals.node for totals in workload.totals() if not totals.acknowledged]
+    audit = await workload.audit("", timeout_s, not_serving)
     for each in audit.nodes:
         if each.unreadable:
             raise WorkloadError(
