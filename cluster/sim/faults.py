@@ -296,6 +296,7 @@ class FaultEpisodeInjector:
     def wipe(self, episode: TimedFault) -> None:
         """Kill the node that the fault targets, and erase its disk."""
         self.kill(episode)
+        self._emit_fault_injected("wipe", episode.subject)
         self._erase_disk(episode.subject, "wipe")
 
     def _erase_disk(self, name: str, cause: FaultKind) -> None:
@@ -396,6 +397,8 @@ class FaultEpisodeInjector:
         if not self._down[name] and self._world.host(name).node is None:
             self._start_node(name)
         self._emit_fault_healed("leave" if episode.kind == "leave" else "kill", name)
+        if episode.kind == "wipe":
+            self._emit_fault_healed("wipe", name)
 
     def _start_node(self, name: str) -> None:
         host, now = self._world.host(name), self._world.now

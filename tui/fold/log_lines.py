@@ -191,7 +191,9 @@ def describe_fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraf
     )
 
 
-def describe_fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase:
+def describe_fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase | None:
+    if payload.kind == "wipe":
+        return None  # The restart has its own line, and doesn't restore the data.
     if payload.subject == fact.node:
         return Phrase(f"can reach {joined(payload.peers) or 'all nodes'} again", "good")
     return Phrase(fault_sentence(payload), "good")

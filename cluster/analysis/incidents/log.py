@@ -247,6 +247,8 @@ def _open_new_incidents(
     match payload:
         case FaultInjected(kind="kill" | "pause" | "isolate") if not sides:
             return _open_fault_incident(incidents, cluster, fact, payload.subject, payload.kind)
+        case FaultInjected(kind="wipe"):
+            return tuple(_with_wipe(incident, payload.subject) for incident in incidents)
         case ProcessObserved(state="gone" | "paused"):
             return _open_fault_incident(incidents, cluster, fact, payload.subject, "")
         case SuspicionRaised():
@@ -260,6 +262,12 @@ def _open_new_incidents(
             return incidents
         case _:
             return incidents
+
+
+def _with_wipe(incident: Incident, name: NodeId) -> Incident:
+    if incident.ended or not incident.is_failure_of(name):
+        return incident
+    return replace(incident, wiped=True)
 
 
 def _latest_network_split(incidents: tuple[Incident, ...]) -> Incident | None:
@@ -491,7 +499,7 @@ def _reopen_for_rejoined_members(
             stages = tuple(
                 IncidentStage("one view") if s.name == "one view" else s for s in old.stages
             )
-            reopened = replace(old, ended=0, stages=stages)
+            reopened = replace(old, ended=0, stages=stages, unrestored=None)
             return (*incidents[:index], reopened, *incidents[index + 1 :])
     return incidents
 

@@ -186,6 +186,12 @@ class Incident(Struct, frozen=True):
     """The subject's partitions that got new owners while all their replicas were down."""
     discarded: int = 0
     """Number of acknowledged writes that former masters discarded during the recovery."""
+    wiped: bool = False
+    """Whether an injected fault erased the subject's data directory before the incident ended."""
+    unrestored: tuple[int, ...] | None = None
+    """The partitions that were missing at the end because of this failure and not another one, or
+    None if that wasn't assessed.
+    """
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

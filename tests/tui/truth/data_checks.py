@@ -68,6 +68,9 @@ def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
             yield f"Rejoin is ticked, but {incident.subjects} don't run"
         if (stage.name == "rebuilt" and own) or (stage.name == "one view" and missing):
             yield f"{stage.name!r} is ticked, but no running node has {sorted(missing)}"
+    has_just_ended = incident.ended > previous.scene.now
+    if has_just_ended and own and not incident.sides and incident.unrestored == ():
+        yield f"the outcome of {incident.subject} omits its missing partitions {sorted(own)}"
 
 
 def false_losses(run: ScenarioRun, seen: Observation) -> Faults:
@@ -92,9 +95,13 @@ def finished_incidents(run: ScenarioRun, seen: Observation) -> Faults:
     current = {(i.subject, i.began, i.fault): i for i in seen.scene.view.incidents}
     for old in before.view.incidents:
         new = current.get((old.subject, old.began, old.fault))
-        if not old.ended or (not old.stage("back").began and old.subject in seen.running):
+        if not old.ended:
             continue
-        if old != new or incident_stages(before, old) != incident_stages(seen.scene, new):
+        if new is not None and not old.stage("back").began and old.subject in seen.running:
+            for stage in old.stages:
+                if stage.ended and stage.name != "one view" and stage != new.stage(stage.name):
+                    yield f"the return of {old.subject} has changed the stage {stage.name!r}"
+        elif old != new or incident_stages(before, old) != incident_stages(seen.scene, new):
             yield f"the finished incident of {old.subject} has changed"
 
 

@@ -11,6 +11,7 @@ received from that peer. A dashboard that injected the fault shows the exact tim
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Literal
 
 from msgspec import Struct
@@ -29,6 +30,7 @@ from cluster.values.members import NodeId
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
+from tui.fold.outcomes import reported_as_missing, with_missing_data
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
 from tui.status.text.incident_summary import format_stage_item_count, headline
@@ -60,6 +62,8 @@ class RecoveryStageDocument(Struct, frozen=True):
     waiting_on: str
     due: int
     count: int
+    missing: int | None = None
+    """Number of partitions whose data was missing when the stage ended, or None if not assessed."""
 
 
 class MilestoneDocument(Struct, frozen=True):
@@ -121,7 +125,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     """Build the document for `incidents --json` from the nodes' event history."""
     log = IncidentLog()
     for fact in history.facts:
-        log = update_incident_log(log, fact)
+        updated = update_incident_log(log, fact)
+        log = with_missing_data(log, updated, partial(reported_as_missing, updated.lives))
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     documents = [
@@ -173,6 +178,7 @@ def _stage_document(stage: IncidentStage, now: int) -> RecoveryStageDocument:
         waiting_on=stage.waiting_on,
         due=stage.due,
         count=stage.count,
+        missing=stage.missing,
     )
 
 
@@ -254,8 +260,8 @@ def _stage_details(stage: RecoveryStageDocument) -> str:
         waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
         return waiting if stage.state == "open" or stage.waiting_on else ""
     parts = [_format_causes(stage.causes)]
-    if stage.count:
-        parts.append(format_stage_item_count(IncidentStage(stage.name, count=stage.count)))
+    counts = IncidentStage(stage.name, count=stage.count, missing=stage.missing)
+    parts.append(format_stage_item_count(counts))
     if stage.state == "overtaken":
         parts.append("overtaken")
     return ", ".join(part for part in parts if part)

@@ -44,6 +44,8 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
     shown = _HIGHLIGHTS.get(rows, (count, origin), select_highlights)
     status = [f"since the {_FAULT_NOUNS.get(incident.fault, 'failure')}"] if incident else []
+    if incident is not None and incident.wiped:
+        status = ["since the failure"]  # The node might have been killed before the wipe.
     inner = paint_panel(frame, box, "Events", tab="events", status=status)
     paint_event_rows(frame, scene, inner, shown, origin_us=origin)
     if not shown:

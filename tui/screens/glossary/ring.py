@@ -19,6 +19,8 @@ ENTRIES: Final = (
       describe_replicas, screens=_PICTURE,
       external_definition="Every member that {} lists is alive.",
       master_definition="The band's colour shows whether the master and the replicas of each range of slots are up."),
+    E(("lack data", "lack their data"), "These partitions started empty because no replica was reachable, or too few of their replicas are up.",
+      screens=_PICTURE),
     E(("replica down", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",
       screens=_PICTURE),
     E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",

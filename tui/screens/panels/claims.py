@@ -89,6 +89,12 @@ def check_read_write_guarantees(scene: Scene) -> list[GuaranteeResult]:
     return [claim for claim in results if claim is not None]
 
 
+def _is_data_missing(scene: Scene) -> bool:
+    """Return whether data is lost or out of reach. A successful request then proves nothing."""
+    assessment = assess(scene.view, scene.now)
+    return assessment.has_lost_data or bool(assessment.unreachable)
+
+
 def _check_durability(scene: Scene) -> GuaranteeResult | None:
     """Return the result of the last audit, which reads back a sample of the acknowledged writes."""
     load = scene.view.load
@@ -97,7 +103,7 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     figure = f"in a sample of {load.audited:,}"
     assessment = assess(scene.view, scene.now)
     if not load.unreadable:
-        if assessment.has_lost_data or assessment.unreachable:
+        if _is_data_missing(scene):
             return None  # The sample doesn't cover the data that is known to be missing.
         if any(i.confirmed and i.began > scene.view.audited_at for i in scene.view.incidents):
             outdated = "no audit since the fault"
@@ -123,7 +129,7 @@ def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:
     missed = load.failed + load.maybe
     result = "unacked" if load.maybe else "failed"
     return GuaranteeResult(
-        "open" if missed else "yes",
+        "open" if missed or _is_data_missing(scene) else "yes",
         f"{counted(load.acknowledged, 'write')} acknowledged",
         f"{missed:,} {result} after retries",
         f"{counted(missed, 'write')} {result} after retries",
@@ -159,6 +165,8 @@ def _check_availability(scene: Scene) -> GuaranteeResult | None:
     mark: ClaimMark = "yes" if short else "open"
     if mark == "open" and outage <= scene.view.calm_outage_us:
         mark = "pending"  # The bound applies to failures, and no failure has caused this outage.
+    if _is_data_missing(scene):
+        mark = "open"
     brief = f"{share} served, {'max wait' if short else 'outage'} {duration(outage)}"
     return GuaranteeResult(mark, text, f"{noun} {duration(outage)}", brief)
 

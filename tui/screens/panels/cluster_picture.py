@@ -264,7 +264,8 @@ def _summarise_ring(
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = needs_monochrome(scene)
     arcs, lit = ring_arcs_and_has_highlight(health.partitions, owned, shaped)
-    entries = health_legend_entries(ring, health, shaped, highlighted=lit)
+    empty = bool(assess(scene.view, scene.now).started_empty)
+    entries = health_legend_entries(ring, health, shaped, highlighted=lit, started_empty=empty)
     status, role = _ring_status_label(scene, ring, health)
     shares = {
         name: f"{percent_of_ring(ring, len(own))}%"
@@ -384,7 +385,12 @@ def ring_arcs_and_has_highlight(
 
 
 def health_legend_entries(
-    ring: RingTable, health: RingHealth, monochrome: bool, *, highlighted: bool
+    ring: RingTable,
+    health: RingHealth,
+    monochrome: bool,
+    *,
+    highlighted: bool,
+    started_empty: bool = False,
 ) -> tuple[LegendEntry, ...]:
     replicas, quorum = ring.replicas, health.quorum
     if ring.led:
@@ -406,6 +412,8 @@ def health_legend_entries(
             texts[0] = ("on one side", "are stored on one side only")
             texts[1] = ("degraded", "are divided or lack a replica")
             texts[2] = (f"{few} per side", f"have {few} up on each side")
+        if started_empty:  # The owners of such partitions are up.
+            texts[2] = ("lack data", "lack their data or a quorum")
         if _is_only_divided(health):
             texts[1] = ("divided", "are divided: another side stores them too")
     return tuple(

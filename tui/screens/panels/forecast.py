@@ -31,7 +31,7 @@ from tui.status.state.system import engine_info, nodes_not_replicating, traits_o
 from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.memo import IdentityCache
-from tui.view.model import Belief
+from tui.view.model import Belief, NodeView
 
 _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
 """The short form of a remedy, which can contain a command and must not be cut off."""
@@ -148,14 +148,28 @@ def _reconnection_forecasts(assessment: Assessment) -> list[TimedForecast]:
     ]
 
 
+def _count_partitions_to_copy(assessment: Assessment, node: NodeView) -> int:
+    """Count the partitions that a node is waiting for, and that it can expect to receive."""
+    if not node.filling:
+        return 0
+    futile: set[int] = set()
+    side = assessment.side_of(node.name)
+    if side and side.ring and side.ring != node.ring and not assessment.is_external:
+        # A node without a stored ring waits for every partition until it has computed one.
+        owned = partitions_by_node(side.ring).get(node.name, ())
+        futile.update(set(node.filling_partitions).difference(owned))
+    # While the cluster is only rebalancing, a former owner has the data.
+    if assessment.down or any(incident.wiped for incident in assessment.open_incidents):
+        futile.update(assessment.unreachable.intersection(node.filling_partitions))
+    return node.filling - len(futile)
+
+
 def _transfer_forecasts(assessment: Assessment) -> list[TimedForecast]:
     """Forecast the running transfers, grouped by what the receivers wait for."""
     stalled = nodes_not_replicating(assessment.view)
     by_obstacle: dict[tuple[str, bool], Counter[NodeId]] = {}
     for node in assessment.live_nodes:
-        count = node.filling
-        if assessment.down:  # A partition without a holder has nothing to copy.
-            count -= len(assessment.unreachable.intersection(node.filling_partitions))
+        count = _count_partitions_to_copy(assessment, node)
         if count > 0 and node.name not in stalled:
             obstacle = node.waiting_on, node.name in assessment.refusing
             by_obstacle.setdefault(obstacle, Counter())[node.name] = count

@@ -515,7 +515,7 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     if node != (
         node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
     ):
-        return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
+        return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"select {node}"))
     return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
 
 
@@ -552,4 +552,5 @@ def fault_label(scene: Scene, incident: Incident) -> str:
         )
     if incident.sides and incident.fault != "isolate":
         return "split"
-    return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)
+    fault = "wipe" if incident.wiped else incident.fault
+    return _FAULT_LABELS.get(fault, unknown).format(incident.subject)

@@ -170,6 +170,8 @@ def _panel_status_label(
         return ["not detected yet"], "warn"
     assessment = assess(scene.view, scene.now)
     is_intact = assessment.is_external or not (assessment.unreadable or assessment.has_lost_data)
+    if incident is not None and incident.missing_partitions:
+        is_intact = False
     mark = f"{SETS[scene.glyphs].yes} " if is_intact else ""
     role = "good" if is_intact else "muted"
     if incident is None:
@@ -433,10 +435,9 @@ def _paint_next_step_advice(
         frame.text(box.x, box.y, first_fitting(advice, box.width), "warn")
         return
     action = suggest_remedy(scene, incident) if incident is not None else None
-    if incident is not None and action is not None:
-        state = "Nothing is scheduled."
-        offer = f"Press |{action.key}| to" if action.key else "Select the node to"
-        variants = [f"{state} {offer} {action.command}.", f"{offer} {action.command}."]
+    if incident is not None and action is not None and action.key:
+        offer = f"Press |{action.key}| to {action.command}."
+        variants = [f"Nothing is scheduled. {offer}", offer]
     elif incident is not None and not incident.ended:
         stage = stages[current_stage_index(stages)]
         wait = describe_stage_blocker(stage, incident, has_suspicion=has_suspect_state(scene.view))
@@ -444,7 +445,7 @@ def _paint_next_step_advice(
         variants.append("Recovery is in progress.")
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
-        if scene.view.casebook.lives.faults:
+        if scene.view.casebook.lives.faults and action is None:
             state = "No node is suspected."
         if name := _undetected_failed_node(scene):
             state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."

@@ -21,7 +21,7 @@ from tui.screens.panels.cluster_picture import (
 )
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.sides import assessed_sides, describe_netsplit_side, paint_lines
-from tui.status.state.assessment import Side
+from tui.status.state.assessment import Side, assess
 from tui.status.state.placement import partitions_by_node
 from tui.view.format import join_spaced
 
@@ -45,9 +45,12 @@ def paint_ring_per_netsplit_side(frame: Frame, scene: Scene, box: Box) -> None:
 def _paint_netsplit_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTable) -> None:
     health = side.health
     shaped = needs_monochrome(scene)
+    empty = bool(assess(scene.view, scene.now).started_empty)
     legend = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
-        for entry in health_legend_entries(ring, health, shaped, highlighted=False)
+        for entry in health_legend_entries(
+            ring, health, shaped, highlighted=False, started_empty=empty
+        )
         if entry.partitions
     ]
     inner = paint_panel(frame, box, "Ring", subtitle=f"of {join_spaced(side.nodes)}", legend=legend)

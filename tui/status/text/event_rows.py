@@ -17,6 +17,8 @@ from tui.view.model import LAB, OBSERVER, EventLine
 
 MERGE_US: Final = 2_000_000
 """Maximum time in microseconds between the first and the last line of a merged row."""
+_WIPE_US: Final = 250_000
+"""Maximum time in microseconds between a wipe and the kill that is a part of it."""
 HIGHLIGHT_US: Final = 60_000_000
 """Maximum age in microseconds, relative to the newest row, at which an important row is preferred
 to a newer one.
@@ -95,6 +97,7 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
 }
 _OWN_ACTIONS: Final = {
     "fault.begin.kill": "You killed {}",
+    "fault.begin.wipe": "You wiped {}",
     "fault.begin.pause": "You paused {}",
     "fault.begin.isolate": "You isolated {}",
     "fault.begin.start": "You started {}",
@@ -157,6 +160,8 @@ def _group_same_event_lines(lines: Iterable[EventLine]) -> list[list[EventLine]]
     groups: list[list[EventLine]] = []
     growing: dict[tuple[str, str, int], list[EventLine]] = {}
     for line in lines:
+        if line.kind == "fault.begin.wipe":
+            groups = [group for group in groups if not _is_part_of_wipe(group[0], line)]
         summary = _SUMMARIES.get(line.kind)
         if summary is None or (line.kind == "follows" and not line.subject):
             groups.append([line])
@@ -175,6 +180,12 @@ def _group_same_event_lines(lines: Iterable[EventLine]) -> list[list[EventLine]]
             growing[key] = [line]
             groups.append(growing[key])
     return groups
+
+
+def _is_part_of_wipe(line: EventLine, wipe: EventLine) -> bool:
+    """Return whether a line reports the kill with which a wipe begins."""
+    is_kill = line.kind == "fault.begin.kill" and line.subject == wipe.subject
+    return is_kill and wipe.at - line.at <= _WIPE_US
 
 
 def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[EventLine]]:

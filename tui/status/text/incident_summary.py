@@ -73,6 +73,8 @@ _COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
 
 def fault_label(incident: Incident) -> str:
     """Return the fault in a word or two, or "silent" if no fault was reported."""
+    if incident.wiped:
+        return "wiped"
     fault = FAULTS.get(incident.fault)
     return fault.done if fault is not None else "split off" if incident.sides else "silent"
 
@@ -92,12 +94,15 @@ def format_stage_item_count(stage: IncidentStage) -> str:
 
 
 def missing_data_text(incident: Incident) -> str:
-    """Describe the data that a recovery didn't restore, or return an empty string."""
+    """Describe the data that is missing because of an incident, or return an empty string."""
     if incident.discarded:
         return f"{counted(incident.discarded, 'write')} discarded"
-    if not incident.missing_partitions:
+    count = incident.missing_partitions
+    if incident.unrestored is not None:
+        count = len(incident.unrestored)
+    if not count:
         return ""
-    return f"{counted(incident.missing_partitions, 'partition')} missing"
+    return f"{counted(count, 'partition')} missing"
 
 
 def detection_time_us(incident: Incident) -> int:
@@ -127,8 +132,8 @@ def summary(incident: Incident, now: int) -> str:
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
         return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
-    missing = missing_data_text(incident)
-    parts = [missing]  # A narrow list drops the last parts.
+    missing = incident.discarded or incident.missing_partitions
+    parts = [missing_data_text(incident)]  # A narrow list drops the last parts.
     if declared := time_to_declare_dead_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
