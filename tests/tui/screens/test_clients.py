@@ -90,6 +90,11 @@ def test_lost_writes_stay_in_view_for_longer_than_a_minute() -> None:
     assert "✕" in panel(then(run("a" * 200), LOSS))[2]
 
 
+def test_write_that_preceded_the_first_report_is_drawn_as_lost() -> None:
+    audit = WritesAudited(40, lost=1, spans=(WriteSpan(N1, START - 1, START - 1, 1),))
+    assert "✕" in panel(then(run("aaaa"), audit))[2]
+
+
 def test_affected_node_of_a_large_cluster_keeps_its_own_lane() -> None:
     rows = panel(run(*["aaaa"] * 29, "arra"))[2:-1]
     assert [row.split()[0] for row in rows] == ["n1", "n2", "n3", "n4", "n30", "25"]

@@ -19,6 +19,7 @@ from tui.screens.panels.ring_state import has_faulty_links, sides_in_order
 from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
+from tui.status.state.client_writes import read_back_result
 from tui.status.state.coverage import (
     most_common_ring,
     replicas_per_member,
@@ -64,6 +65,7 @@ class GuaranteeResult(Struct, frozen=True):
 
 def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
     results = [
+        _check_read_back(scene),
         _check_durability(scene),
         _check_single_master(scene),  # These two come early, in case not all claims fit.
         _check_no_discarded_writes(scene),
@@ -93,6 +95,15 @@ def _is_data_missing(scene: Scene) -> bool:
     """Return whether data is lost or out of reach. A successful request then proves nothing."""
     assessment = assess(scene.view, scene.now)
     return assessment.has_lost_data or bool(assessment.unreachable)
+
+
+def _check_read_back(scene: Scene) -> GuaranteeResult | None:
+    result = read_back_result(scene.view)
+    if result is None:
+        return None
+    marks: dict[str, ClaimMark] = {"passed": "yes", "failed": "no", "unverified": "pending"}
+    text = "Every node finds the writes"
+    return GuaranteeResult(marks[result.state], text, result.brief, result.brief)
 
 
 def _check_durability(scene: Scene) -> GuaranteeResult | None:

@@ -124,6 +124,7 @@ def _time_range(view: ClusterView, audit: WritesAudited) -> tuple[int, int]:
             began = max(end - SPAN_MAX_US, min(began, span.first_at))
     histories = [lane.periods for lane in view.clients.lanes.values() if lane.periods]
     first_write = min((periods[0].began for periods in histories), default=end)
+    first_write = min([first_write, *(span.first_at for span in audit.spans)])
     forgotten_until = [periods[0].began for periods in histories if len(periods) == PERIODS_MAX]
     began = max(began, first_write, *forgotten_until)
     return began, max(SPAN_MIN_US, end - began)

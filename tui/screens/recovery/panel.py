@@ -64,7 +64,7 @@ from tui.screens.recovery.sides import netsplit_summary_line
 from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
-from tui.status.state.client_writes import write_findings
+from tui.status.state.client_writes import ReadBack, read_back_result
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import has_suspect_state
 from tui.status.text.incident_summary import missing_data_text, outage_and_recovery_us
@@ -110,8 +110,11 @@ def paint_incident_panel(
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
     if incident is None and not running and (due or required_action_texts(scene.view, scene.now)):
         status = []
-    if role == "good" and write_findings(scene.view):
-        status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
+    if role == "good" and (read_back := read_back_result(scene.view)):
+        if read_back.state == "failed":
+            status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
+        elif read_back.state == "unverified":
+            status, role = ["the data is unverified", "unverified"], "muted"
     inner = paint_panel(
         frame,
         box,
@@ -283,7 +286,7 @@ def _distribute_stage_widths(widths: dict[int, int], spare_columns: int) -> tupl
 class _StageEntry(NamedTuple):
     """One stage in the summary row of a recovery."""
 
-    stage: IncidentStage | RecoveryStage
+    stage: IncidentStage | RecoveryStage | ReadBack
     title: str
     state: StageState
 
@@ -333,6 +336,8 @@ def _paint_stage_row(
         if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
             entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
         current = max((i for i, e in enumerate(entries) if e.state == "running"), default=current)
+    if read_back := read_back_result(scene.view):
+        entries.append(_read_back_entry(scene, incident, read_back))
     titles, states = tuple(e.title for e in entries), tuple(e.state for e in entries)
     if "running" not in states and "finished" in states:  # Keep the progress so far in view.
         current = max(index for index, state in enumerate(states) if state == "finished")
@@ -348,26 +353,44 @@ def _paint_stage_row(
             frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
         previous = index
         role, background = _CHIP_ROLES[state]
-        stage = entries[index].stage
-        is_measured = isinstance(stage, RecoveryStage)
-        mark = stage_state_symbol(scene, stage) if is_measured else stage_symbol(scene, stage)
+        mark, (variants, caption_role) = _mark_and_captions(scene, incident, entries[index])
         label = f"{mark} {titles[index]}".strip().center(width)
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
-            variants, role = (
-                _external_stage_captions(scene, stage)
-                if is_measured
-                else _stage_captions(scene, incident, stage)
-            )
             # A shorter variant is preferred to one that touches its neighbours.
             figure = first_fitting(variants, width - 2) or first_fitting(variants[::-1], width)
-            frame.text(x, box.y + 1, center(figure, width), role, bold=state == "running")
+            frame.text(x, box.y + 1, center(figure, width), caption_role, bold=state == "running")
     if cells and previous < len(entries) - 1:
         frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
     target = (
         ScreenLink("recovery", incident.subject) if incident is not None else Button("recovery")
     )
     frame.add_hitbox(box.x, box.y, box.width, 1, target)
+
+
+def _read_back_entry(scene: Scene, incident: Incident | None, result: ReadBack) -> _StageEntry:
+    """Return the last stage of a recovery during which a user's workload runs."""
+    state: StageState = "later"
+    if result.state == "failed":
+        state = "failed"
+    elif incident is not None and incident.ended and scene.view.clients.reads_back:
+        state = "finished" if result.state == "passed" else "running"
+    return _StageEntry(result, "Writes read back", state)
+
+
+def _mark_and_captions(
+    scene: Scene, incident: Incident | None, entry: _StageEntry
+) -> tuple[str, StyledVariants]:
+    match stage := entry.stage:
+        case IncidentStage():
+            return stage_symbol(scene, stage), _stage_captions(scene, incident, stage)
+        case RecoveryStage():
+            return stage_state_symbol(scene, stage), _external_stage_captions(scene, stage)
+        case ReadBack():
+            glyphs = SETS[scene.glyphs]
+            marks = {"finished": glyphs.yes, "failed": glyphs.no, "running": glyphs.here}
+            role = "bad" if entry.state == "failed" else "muted"
+            return marks.get(entry.state, ""), ((stage.figure,), role)
 
 
 def _stage_captions(
@@ -443,6 +466,8 @@ def _paint_next_step_advice(
         wait = describe_stage_blocker(stage, incident, has_suspicion=has_suspect_state(scene.view))
         variants = [f"Waiting for {wait}."] if wait else []
         variants.append("Recovery is in progress.")
+    elif incident is not None and scene.view.clients.awaits_audit and scene.view.clients.reads_back:
+        variants = ["Waiting for the audit, which reads the writes back.", "Waiting for the audit."]
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
         if scene.view.casebook.lives.faults and action is None:

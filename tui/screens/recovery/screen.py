@@ -245,15 +245,12 @@ def _explanation_title_and_body(
         )
         return "How recovery works", [(text, "muted")]
     titles, index = stage_titles(scene, stages), current_stage_index(stages)
-    read_back = read_back_result(scene.view)
-    if incident.ended and read_back is not None and read_back.state != "passed":
-        role = "bad" if read_back.state == "failed" else "warn"
-        took = duration(incident.ended - incident.began)
-        membership = f"{fault_label(scene, incident)}: the membership settled after {took}."
-        return "Outcome", [(f"{read_back.sentence}.", role), (membership, "muted")]
     if incident.ended:
-        outcome = f"{headline(incident, scene.now)}."
-        return "Outcome", [(outcome, ""), *_explain_out_of_order_stages(scene, stages, titles)]
+        outcome: list[StyledSpan] = [(f"{_describe_incident(scene, incident)}.", "")]
+        if read_back := read_back_result(scene.view):
+            roles = {"passed": "", "failed": "bad", "unverified": "warn"}
+            outcome.insert(0, (f"{read_back.sentence}.", roles[read_back.state]))
+        return "Outcome", [*outcome, *_explain_out_of_order_stages(scene, stages, titles)]
     text = stage_explanation(scene, incident, stages[index].name)
     title = f"{'Now' if stages[index].open else 'Next'}: {titles[index]}"
     others = [
@@ -262,6 +259,15 @@ def _explanation_title_and_body(
         if stage is not stages[index] and (stage.open or stage.wait_code)
     ]
     return title, [(text, ""), *_explain_out_of_order_stages(scene, stages, titles), *others]
+
+
+def _describe_incident(scene: Scene, incident: Incident) -> str:
+    """Summarize an incident. It counts as recovered only if the workload finds its writes."""
+    read_back = read_back_result(scene.view)
+    if incident.ended and incident.returned and read_back and read_back.state != "passed":
+        took = duration(incident.ended - incident.began)
+        return f"{fault_label(scene, incident)}: the membership settled after {took}"
+    return headline(incident, scene.now)
 
 
 def _explain_out_of_order_stages(
@@ -360,7 +366,7 @@ def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incid
         frame.add_hitbox(
             box.x, y, x - box.x, 1, ScreenLink("recovery", incident.subject, at=incident.ended)
         )
-        text, room = headline(incident, scene.now), box.right - x - 2
+        text, room = _describe_incident(scene, incident), box.right - x - 2
         brief = fault_label(scene, incident)
         if incident.ended and missing_data_text(incident):
             brief = missing_data_text(incident)
