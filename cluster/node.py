@@ -247,6 +247,9 @@ class Node:
         if self.policy.merges:
             losses.owner_has_data = self.antientropy.owner_has_data
             self.prober.filled_ring = self.transfers.filled_ring
+            self.identity.on_joined_older_cluster = self.transfers.on_joined_older_cluster
+        if isinstance(self.policy, Failover):
+            self.policy.on_empty_takeover = losses.record_empty_master
 
     def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
         """Return a table that maps every `Input` type to its handler."""

@@ -139,9 +139,10 @@ class NodeStatusReporter(Struct):
 
     def _lost_partitions(self) -> tuple[LostPartitions, ...] | None:
         """Return the partitions that lack their data, or None if every node has every partition."""
-        if self.config.architecture.kind in ("failover", "majority"):
+        losses = self.sources.transfers.losses
+        if self.config.architecture.kind in ("failover", "majority") and not losses.records:
             return None
-        return self.sources.transfers.losses.status_rows()
+        return losses.status_rows()
 
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""

@@ -6,11 +6,16 @@ a lower name. There is no election, so a pause or a network partition produces t
 they reconnect, the master with the lower name stays, and the other discards the writes that it
 acknowledged in the meantime.
 
+A node that has lost its disk is last in the line of succession until it has copied a master's data,
+because its followers would discard all keys. If it has to take over anyway, it records the loss.
+
 Many real systems started with this design (see Kingsbury 2013 on Redis with Sentinel). It is
 included to demonstrate how it loses data.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta, Records
@@ -32,6 +37,7 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.store.operations import OpenOperations, Operation
 from cluster.store.policy import NO_KEYS, KeyPositions, PolicyMessage
+from cluster.values.losses import DiskId
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster
 
@@ -72,10 +78,19 @@ class Failover(ForwardingPolicy):
         one.
         """
         self._ticked_at = 0
+        self._lacks_data = False
+        """Whether this node started without keys, and hasn't copied a master's data since."""
+        self._lost_disk: DiskId | None = None
+        """This node's earlier disk, while the node lacks the data that the disk had."""
+        self.on_empty_takeover: Callable[[DiskId], None] = lambda _disk: None
+        """Callback that receives the lost disk if this node becomes master without the data."""
+        members.on_earlier_disk = self._on_earlier_disk
 
     def boot(self) -> None:
         blob = self._records.meta(_TERM_KEY)
         self._term = int(blob) if blob and blob.isdigit() else 0
+        partitions = range(self._out.config.ring.partitions)
+        self._lacks_data = not any(self._records.keys(partition) for partition in partitions)
         self._last_contact_at = self._ticked_at = self._out.now
         self._schedule_tick()
 
@@ -116,10 +131,30 @@ class Failover(ForwardingPolicy):
         """
         live = set(self._members.peers(MemberState.SUSPECT))
         unseen = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()
-        return sum(1 for name in live | unseen if name < self._out.name and name != self._master)
+        rank = sum(1 for name in live | unseen if name < self._out.name and name != self._master)
+        if self._lost_disk is not None:
+            rank += len(self._members.ring_members())
+        return rank
+
+    def _on_earlier_disk(self, disk: int) -> None:
+        """Let the peers take over, because they have the data that this node has lost."""
+        if not self._lacks_data or self._lost_disk is not None:
+            return
+        self._lost_disk = self._out.name, disk
+        self._last_contact_at = self._out.now
+        if self._is_master:
+            self._step_down(f"{self._out.name} has lost its data directory")
+
+    def _step_down(self, reason: str) -> None:
+        self._master, self._is_master = NOBODY, False
+        self._writes.end_term()
+        self._out.emit(TermEnded(self._writes.term, reason))
 
     def _become_master(self, reason: str) -> None:
         """Promote this node to master, in a term above every term that it knows of."""
+        if self._lost_disk is not None:
+            self.on_empty_takeover(self._lost_disk)
+            self._lacks_data, self._lost_disk = False, None
         self._term += 1
         term = self._term
         self._master, self._is_master = self._out.name, True
@@ -132,9 +167,7 @@ class Failover(ForwardingPolicy):
 
     def _follow_master(self, master: NodeId, term: int, reason: str) -> None:
         if self._is_master:
-            self._is_master = False
-            self._writes.end_term()
-            self._out.emit(TermEnded(self._writes.term, reason))
+            self._step_down(reason)
         self._master, self._term = master, max(self._term, term)
         self._out.emit(MasterChosen(master, term, reason))
         self._copy.follow_master(master, term)
@@ -206,5 +239,7 @@ class Failover(ForwardingPolicy):
                         self._members.send(sender, page)
             case CopyPage():
                 self._copy.on_page(body, sender)
+                if sender == self._copy.master and not self._copy.is_full_sync_running:
+                    self._lacks_data, self._lost_disk = False, None
             case _:
                 pass  # The master doesn't wait for its followers, and there are no elections.

@@ -10,6 +10,9 @@ knows no peers, or with the `join` command), or if the node is known from an ear
 identity wins, which is that of the older cluster, and it spreads with every packet. The provisional
 identity of a joining node sorts after that of any cluster.
 
+Members that lost their disks can found a new cluster before the surviving members reach them. They
+return to the old cluster if a survivor knows all of them by name and address.
+
 Releases up to 04459d9 have no identity. Their packets carry an empty string, and their data
 directories get an identity on the first start. Nodes from the same cluster then recognize each
 other by the boot epochs that both remember.
@@ -27,7 +30,7 @@ from cluster.membership.membership import Membership
 from cluster.messages import Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.undecodable import decode_or_none
-from cluster.values.members import Claim
+from cluster.values.members import Claim, MemberState
 
 FOUNDER, NEWCOMER = "0", "1"
 SAVED_IDENTITY = "cluster"
@@ -63,6 +66,8 @@ class ClusterIdentity:
         self._started_to_join = False
         self.joining: Callable[[], bool] = lambda: False
         """Callback that returns whether this node is still trying to join a cluster."""
+        self.on_joined_older_cluster: Callable[[], None] = lambda: None
+        """Callback for when this node adopts the identity of a cluster that existed before its own."""
 
     def load_or_create(self, event: Booted, records: Records) -> None:
         """Load the identity from disk, or create one. The member list must already be restored."""
@@ -113,8 +118,12 @@ class ClusterIdentity:
             if not isinstance(body, PushPull) or not self._is_same_cluster(packet, body, known):
                 return False
         if packet.identity and packet.identity < self._out.identity:
+            is_older = packet.identity[1:] < self._out.identity[1:]
             self._out.identity = packet.identity
             self._save()
+            # Upgraded data directories of one cluster also start with different identities.
+            if is_older and self._members.own_claim.disk > self.before:
+                self.on_joined_older_cluster()
         return True
 
     def _has_other_partition_count(self, packet: Packet) -> bool:
@@ -150,8 +159,28 @@ class ClusterIdentity:
             return False
         if sender_record is not None and claim_about_self.epoch in (own.epoch, self.before):
             return True
-        # The sender knows this node at this address, so this node is a member that lost its disk.
-        return self.knows_no_peers and claim_about_self.gossip == own.gossip
+        if self.knows_no_peers:
+            # If the sender knows this node at this address, this node is a member that lost its disk.
+            return claim_about_self.gossip == own.gossip
+        return self._has_outlived_all_disks(packet, view)
+
+    def _has_outlived_all_disks(self, packet: Packet, view: PushPull) -> bool:
+        """Return whether every member of this node's cluster is a member of the sender's cluster
+        that lost its disk while the sender was running.
+
+        An old data directory that starts later doesn't qualify, because an operator might have
+        replaced its cluster on purpose.
+        """
+        if self._out.config.architecture.kind not in ("masterless", "primary"):
+            return False  # A master would overwrite the data of one cluster.
+        remembered = {claim.name: claim for claim in view.claims}
+        for claim in self._members.claims.values():
+            old = remembered.get(claim.name)
+            if old is None or old.gossip != claim.gossip or old.state is MemberState.LEFT:
+                return False
+            if claim.disk <= max(old.epoch, packet.epoch):
+                return False
+        return True
 
     def describe_rejection(self, packet: Packet) -> str:
         """Return a message that explains why a packet was rejected."""

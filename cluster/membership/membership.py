@@ -99,6 +99,8 @@ class Membership:
         """Callback that receives the new and the previous membership record of another member."""
         self.on_removed: Callable[[], None] = lambda: None
         """Callback for when this node learns that it was removed from the ring."""
+        self.on_earlier_disk: Callable[[int], None] = lambda _disk: None
+        """Callback that receives an earlier `Claim.disk` of this node that a peer remembers."""
         self.on_forgotten: Callable[[], None] = lambda: None
         """Callback for when a member is declared permanently lost."""
         self.on_accused: Callable[[NodeId], None] = lambda _peer: None
@@ -319,6 +321,8 @@ class Membership:
         if claim.disk > own.disk:
             self._halt_if_disk_outdated(claim)
             return
+        if claim.disk < own.disk and claim.epoch < own.disk:
+            self.on_earlier_disk(claim.disk)
         removed = claim.state is MemberState.REMOVED and claim.precedence_key > self._last_removal
         if removed and own.state is MemberState.ALIVE:
             self._last_removal = claim.precedence_key

@@ -104,9 +104,15 @@ class Losses:
     def record_empty_start(self, partition: int, unavailable: set[DiskId]) -> None:
         """Record a loss if the unavailable holders might have had every replica of a write."""
         needed = len(unavailable) - self._placement.ring.replicas + 1
-        if needed < 1:
-            return
-        holders = tuple(sorted(unavailable))
+        if needed >= 1:
+            self._record(partition, tuple(sorted(unavailable)), needed)
+
+    def record_empty_master(self, old_disk: DiskId) -> None:
+        """Record the loss of every partition, because a master serves without its earlier data."""
+        for partition in range(self._placement.ring.partitions):
+            self._record(partition, (old_disk,), needed=1)
+
+    def _record(self, partition: int, holders: DiskIds, needed: int) -> None:
         serial = self._out.now // MS
         if earlier := self._by_partition.get(partition, {}).get(holders):
             serial = max(serial, earlier.serial + 1)

@@ -124,6 +124,8 @@ class Transfers:
         self._throttle = Throttle(config.transfer_bytes_per_s)
         self._alone = False
         """Whether this node is joining and hasn't found another member yet, so no source exists."""
+        self._awaits_ring_until = 0
+        """Time until which transfers wait for a ring change, in microseconds."""
         self.receiving: set[int] = set()
         """Partitions that this node owns but is still receiving. The coordinator shares this set.
         """
@@ -173,6 +175,18 @@ class Transfers:
             self._remove_transfer(partition)
         self.reconcile_with_ring()
 
+    def on_joined_older_cluster(self) -> None:
+        """Fetch all partitions again, because they lack the writes of the older cluster.
+
+        The transfers wait for the ring that includes that cluster's members. With the current ring,
+        they would finish without querying those members.
+        """
+        if not self.source.complete and self._placement.is_only_member():
+            return  # This node is joining, and has fetched nothing yet.
+        delay_us = RETRIES_MAX * self._config.transfer_retry_us
+        self._awaits_ring_until = self._out.now + delay_us
+        self.restart_all()
+
     def on_membership_stable(self) -> None:
         """Start the transfers of a joining node whose ring is the same with the other members."""
         if self._alone and not self._placement.is_only_member():
@@ -187,6 +201,7 @@ class Transfers:
             other = tuple(name for name in new.members if name != self._out.name)
             self.holders.set_owners((other,) * new.partitions)
         self._alone = False
+        self._awaits_ring_until = 0
         self.source.on_ring_changed(old, new)
         self._selector.on_ring_changed(new)
         self.holders.set_owners(new.owners)
@@ -263,8 +278,7 @@ class Transfers:
         ring = self._placement.ring
         if self._out.config.architecture.kind == "single" and claim.name in ring.members:
             # The only replica starts empty without a transfer.
-            for partition in range(ring.partitions):
-                self.losses.record_empty_start(partition, {(old.name, old.disk)})
+            self.losses.record_empty_master((old.name, old.disk))
 
     def status_rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._selector.count_sources_needed()
@@ -355,7 +369,7 @@ class Transfers:
         for transfer in [*(f for f in active if f.source), *(f for f in active if not f.source)]:
             if running >= self._config.transfers_parallel:
                 break
-            if not transfer.number and now >= transfer.retry_at:
+            if not transfer.number and now >= max(transfer.retry_at, self._awaits_ring_until):
                 self._continue_transfer(transfer)
             running += 1 if transfer.source else 0
         if self._transfers:
