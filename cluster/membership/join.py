@@ -203,7 +203,9 @@ class MemberListSync:
             self._members.apply_peer_update(
                 claim, "gossip" if claim.name == sender else "pushpull", sender
             )
-        if body.whole and self._members.replaced.mark_recovered(sender):
+        is_join_request = body.joins and not body.answer
+        # A node that asks to join has only the data of its own cluster.
+        if body.whole and not is_join_request and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
     def _is_own_disk_outdated(self, peer_state: PushPull) -> bool:

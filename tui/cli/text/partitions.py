@@ -16,6 +16,7 @@ from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import most_common_ring
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView
@@ -194,9 +195,11 @@ def loss_preview(view: ClusterView, now: int) -> dict[str, Any]:
         if node.voting is not None and node.voting.blocked_keys:
             blocked_keys = node.voting.blocked_keys
             awaited.update(set(node.voting.founders) - {each.name for each in nodes})
+    emptied = {node.name for node in nodes if node.unproven and node.name in new_disks}
+    emptied.update(assess(view, now).wiped)
     return {
         "partitions": sorted(partitions),
-        "new_disks": [node.name for node in nodes if node.unproven and node.name in new_disks],
+        "new_disks": sorted(emptied, key=natural_sort_key),
         "blocked_keys": blocked_keys,
         "awaited": sorted(awaited, key=natural_sort_key),
         "done": False,

@@ -225,7 +225,8 @@ def _recovery_advice(report: Status) -> list[str]:
             "mount the disks, and restart all nodes. Data that exists only on the new "
             "disks will be lost.",
         ]
-    if emptied and not any(reason.subcode == "replicas-lost" for reason in report.reasons):
+    subcodes = {reason.subcode for reason in report.reasons}
+    if emptied and subcodes.isdisjoint(("replicas-lost", "new-cluster")):
         lines.append(f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.")
     down = [node.name for node in report.nodes if node.state in ("dead", "removed")]
     stuck = [NodeId(node.name) for node in report.nodes if node.stuck]

@@ -35,6 +35,10 @@ def full_finding_text(view: ClusterView, finding: Finding) -> str:
 NOT_MOUNTED: Final = "if the disks were just not mounted, `status` explains how to recover the keys"
 
 
+_WIPED: Final = (
+    "Writes that were only on the wiped disks cannot be recovered.",
+    "Wiped disks cannot be recovered.",
+)
 _SEE_STATUS: Final = ("Action needed: run `status` for the next step.", "Action needed.")
 _SEE_DIAGNOSIS: Final = ("Action needed: see Diagnosis on the Overview.", "Action needed.")
 
@@ -55,7 +59,12 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
             return _next_step_text_variants(
                 [f"{restart}, or restore access to {endpoints}", restart]
             )
-        return _next_step_text_variants([NOT_MOUNTED]) if assessment.find_alarm("new-disks") else []
+        if not assessment.find_alarm("new-disks"):
+            return []
+        # A wipe is recorded only as a kill if the incident had already ended.
+        if any(incident.wiped or incident.fault == "kill" for incident in view.incidents):
+            return list(_WIPED)
+        return _next_step_text_variants([NOT_MOUNTED])
     outlooks = [f"{finding.outlook}." for finding in view.adapter_findings if finding.outlook][:1]
     problems = [finding for finding in view.adapter_findings if finding.alarm] or alarms(view, now)
     if finding := next(

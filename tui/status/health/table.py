@@ -145,6 +145,15 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DATA LOSS",
     ),
     Rule(
+        "data-lost/new-cluster",
+        data.check_new_cluster,
+        "critical",
+        "Some nodes restarted with empty data directories, and formed a new cluster without the "
+        "members that still have data.",
+        supersedes=("nodes-starting", *_DISAGREEMENT, *_REPLICA_COUNTS, *_ROUTINE),
+        state="DATA AT RISK",
+    ),
+    Rule(
         "data-lost/new-disks",
         data.check_new_disks,
         "critical",

@@ -38,6 +38,7 @@ from tui.status.state.coverage import (
 from tui.status.state.losses import (
     nodes_with_lost_data,
     partitions_only_on_failed_nodes,
+    permanent_losses,
     reported_empty,
     write_audit_ran_before_recovery,
 )
@@ -248,7 +249,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         unreachable=_partitions_without_holder(replicas),
         started_empty=reported | inferred,
         returning=reported_empty(live, "returning"),
-        lost_partitions=reported_empty(live, "lost"),
+        lost_partitions=NO_PARTITIONS.union(*(r.partitions for r in permanent_losses(view, live))),
         stranded=stranded,
         wiped=nodes_with_lost_data(view, now),
         lost_writes=lost_writes,

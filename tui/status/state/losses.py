@@ -22,7 +22,7 @@ def partitions_only_on_failed_nodes(
     stranded: dict[NodeId, frozenset[int]] = {}
     nodes = [view.nodes[name] for name in membership.observers]
     for report in loss_reports(nodes, "unreachable"):
-        for name in report.awaited:
+        for name in _awaited_with_data(view, report):
             stranded[name] = stranded.get(name, frozenset()).union(report.partitions)
     if any(node.lost_partitions is not None for node in nodes):
         return stranded
@@ -35,6 +35,25 @@ def partitions_only_on_failed_nodes(
         if partitions := unavailable_partitions(incident, view.incidents):
             stranded[incident.subject] = partitions
     return stranded
+
+
+def _awaited_with_data(view: ClusterView, report: LostPartitions) -> list[NodeId]:
+    """Return the awaited nodes of a report, except for those that were wiped. Peers learn of a
+    wiped disk only when its node restarts.
+    """
+    wiped = {fault.subject for fault in view.casebook.lives.faults if fault.kind == "wipe"}
+    for incident in view.incidents:
+        if incident.wiped and not incident.ended and not incident.stage("back").ended:
+            wiped.add(incident.subject)
+    return [name for name in report.awaited if name not in wiped]
+
+
+def permanent_losses(view: ClusterView, nodes: Iterable[NodeView]) -> Iterator[LostPartitions]:
+    """Yield the nodes' reports of partitions whose earlier data is on no known disk."""
+    for report in loss_reports(nodes):
+        is_wiped = report.state == "unreachable" and not _awaited_with_data(view, report)
+        if report.state == "lost" or is_wiped:
+            yield report
 
 
 def loss_reports(nodes: Iterable[NodeView], state: str | None = None) -> Iterator[LostPartitions]:
@@ -65,6 +84,19 @@ def has_restarted_empty(node: NodeView, nodes: Mapping[NodeId, NodeView]) -> boo
         if belief is not None and belief.epoch < node.epoch:
             return True
     return False
+
+
+def has_forgotten(node: NodeView, peer: NodeView) -> bool:
+    """Return whether a node has restarted, and has found other members but not `peer`, which
+    remembers the node's earlier process.
+    """
+    if peer.name in node.beliefs or not node.beliefs:
+        return False
+    for name in (node.name, *node.beliefs):
+        if name in peer.beliefs and peer.beliefs[name].state is MemberState.ALIVE:
+            return False  # Gossip will introduce the nodes to each other.
+    belief = peer.beliefs.get(node.name)
+    return belief is not None and belief.state is not MemberState.LEFT and belief.epoch < node.epoch
 
 
 def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:

@@ -12,7 +12,7 @@ from cluster.values.snapshot import RingTable
 from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
-from tui.status.state.losses import loss_reports
+from tui.status.state.losses import has_forgotten, permanent_losses
 from tui.status.state.observed import percent, ring_availability, ring_title
 from tui.status.state.system import traits_of
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
@@ -67,6 +67,40 @@ def check_new_disks(assessment: Assessment) -> Iterator[Finding]:
     )
 
 
+def check_new_cluster(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that lost their disks and formed a cluster without the other members."""
+    if assessment.is_external or assessment.membership.all_agree:
+        return
+    live = assessment.live_nodes
+    emptied: set[NodeId] = set()
+    survivors: set[NodeId] = set()
+    for node in live:
+        if len(node.beliefs) >= len(assessment.view.nodes) - 1:
+            continue  # The node knows every member.
+        for peer in live:
+            if has_forgotten(node, peer):
+                emptied.add(node.name)
+                survivors.add(peer.name)
+    names, others = sorted_nodes(emptied), sorted_nodes(survivors)
+    if len(names) < 2:
+        return
+    impact = f"Earlier writes are missing on {joined(names)}"
+    cause = f"they restarted empty and formed a cluster without {joined(others)}"
+    step = f"keep the data of {joined(others)}"
+    if assessment.architecture in ("masterless", "primary"):
+        body = f'{{"command": "join", "address": "{assessment.view.nodes[others[0]].gossip}"}}'
+        step += f". To merge the clusters, send `{body}` to POST /command on {names[0]}"
+    yield Finding(
+        "data-lost",
+        impact,
+        cause,
+        names,
+        subcode="new-cluster",
+        summary=f"{impact}: {cause}",
+        next_step=step,
+    )
+
+
 def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
     return f"{joined(names, max_names)} restarted together with empty data directories"
@@ -79,7 +113,7 @@ def check_client_writes(assessment: Assessment) -> list[Finding]:
 def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     if not assessment.lost_partitions:
         return
-    reports = loss_reports(assessment.live_nodes, "lost")
+    reports = permanent_losses(assessment.view, assessment.live_nodes)
     names = sorted_nodes(chain.from_iterable(report.holders for report in reports))
     impact = f"Earlier writes to {counted(len(assessment.lost_partitions), 'partition')} are lost"
     cause = f"only the old {singular_or_plural(names, 'disk', 'disks')} of {joined(names)} had them"

@@ -71,7 +71,7 @@ def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
         # A node's own failure comes before a split that is healed.
         failures = [incident for incident in assessment.open_incidents if not incident.sides]
         return failures or assessment.open_incidents[-1:]
-    incidents = assessment.view.incidents
+    incidents = sorted(assessment.view.incidents, key=lambda incident: incident.ended)
     if incidents and _has_just_recovered(assessment, incidents[-1]):
         return [_choose_incident_to_report(assessment.view, incidents[-1])]
     return []
@@ -95,8 +95,8 @@ def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
 
 
 def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
-    """Choose which of several overlapping incidents to report. The choice is the last injected
-    fault or, if there is none, the incident with the most hints.
+    """Choose which of several overlapping incidents to report. The choice is the injected fault
+    whose node returned last or, if there is none, the incident with the most hints.
 
     Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
     end together with that node's own incident.
@@ -107,6 +107,7 @@ def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
     return max(
         [last, *at_once],
         key=lambda i: (
+            i.stage("back").began if i.fault else 0,
             i.began if i.fault else 0,
             i.stage("returned").count + i.stage("hints").count,
         ),

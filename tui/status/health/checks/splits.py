@@ -260,7 +260,9 @@ def check_links(assessment: Assessment) -> Iterator[Finding]:
             short_detail=detail,
         )
         return
-    faults = [each for each in view.casebook.lives.faults if each.kind not in ("kill", "pause")]
+    faults = [
+        each for each in view.casebook.lives.faults if each.kind not in ("kill", "pause", "wipe")
+    ]
     if not faults or not assessment.is_calm or not assessment.membership.all_agree:
         return
     fault = min(faults, key=lambda each: (each.id.node != LAB, each.at))
