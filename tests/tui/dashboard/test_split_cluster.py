@@ -62,8 +62,8 @@ async def test_stale_read_is_called_stale_on_the_overview_and_in_the_diagram() -
         read = app.keys.operations.latest
         assert (read.values, read.missed.cause) == (("old",), "sloppy-quorum")
         await see_text(pilot, "Stale read")
-        # The text must appear twice: in the notice and in the panel.
-        await see(pilot, lambda: shown(app).count("a fallback counted") >= 2)
+        # At this width, the notice omits the cause instead of cutting it, and the panel has it.
+        await see_text(pilot, "a fallback counted in a quorum")
         await pilot.press("4")
         await see_text(pilot, "✕ stale")
         assert "✓ quorum" not in shown(app)

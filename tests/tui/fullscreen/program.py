@@ -39,7 +39,8 @@ class Program(FullScreenApp):
         elif event.key == "h":
             vars(runner)["STOP_WITHIN_S"] = 0.1
             self._driver.write("hanging")
-            Event().wait()
+            while True:  # A signal that arrives just before a wait doesn't interrupt it.
+                Event().wait(0.05)
         elif event.key == "f":
             for _ in range(1_000):
                 self._driver.write("flooding" * 1_000)

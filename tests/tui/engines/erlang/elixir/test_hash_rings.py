@@ -155,8 +155,9 @@ async def test_name_is_removed_after_a_failed_connection(application, cause):
         await node.evaluate("[disconnect_node(N) || N <- nodes(hidden)]")
     else:
         node.process.send_signal(signal.SIGSTOP)
-        await client.poll()
-        assert client.stuck
+        async with asyncio.timeout(30):
+            while not client.stuck:  # A busy machine can take a moment to stop all threads.
+                await client.poll()
         node.process.send_signal(signal.SIGCONT)
     await node.until(members(), f"['{A}','{LEFTOVER}']")
     await client.close()
