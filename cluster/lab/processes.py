@@ -299,8 +299,13 @@ async def start_node(
         ready = msgspec.json.decode(line, type=StartedNode) if line else None
     except (TimeoutError, ValueError, *UNDECODABLE):
         ready = None
+    except asyncio.CancelledError:
+        # The caller has no handle to the process yet. Its pipes close only when they are read to
+        # their end, which must happen before the event loop stops.
+        await kill_child(process)
+        await asyncio.gather(process.stdout.read(), errors)
+        raise
     except BaseException:
-        # Kill the process even on cancellation, because the caller has no handle to it yet.
         send_signal(process, signal.SIGKILL)
         errors.cancel()
         raise
