@@ -78,7 +78,7 @@ def test_ignored_sigint_stays_ignored(checkout: Path) -> None:
 def started(*places: Path) -> subprocess.CompletedProcess[str]:
     """Start the program like an installed command, with these directories first on Python's path."""
     return subprocess.run(
-        [sys.executable, "-P", "-c", "import masterless; masterless.main(['replay', 'no file'])"],
+        [sys.executable, "-P", "-c", "import masterless; masterless.main()", "replay", "no file"],
         capture_output=True,
         text=True,
         timeout=60,

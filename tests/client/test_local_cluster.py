@@ -127,7 +127,8 @@ def test_ctrl_c_leaves_nothing_behind(moment: str, tmp_path: Path) -> None:
         if moment == "running":
             process.stdout.readline()
             assert len(processes_using(tmp_path)) == 3
-        while not list(tmp_path.iterdir()) and process.poll() is None:
+        # The first entry can be the file with which `tempfile` probes the directory.
+        while not any(path.is_dir() for path in tmp_path.iterdir()) and process.poll() is None:
             time.sleep(0.01)
         os.kill(process.pid, signal.SIGINT)
         assert (process.communicate()[1], process.returncode) == (b"", 130)
