@@ -17,18 +17,19 @@ from msgspec import Struct
 from cluster.config import MS, SECOND
 from cluster.errors import ErrorText
 from talk.deck.model import Deck, Slide
+from talk.pacing import NO_PAUSES, Pace
 from talk.stage.backend import TalkBackend
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueProgress
-from talk.stage.performance import RunningTalk, TalkListener
+from talk.stage.performance import LOOK_US, RunningTalk, TalkListener
 
 STEP_US: Final = 50 * MS
 SLIDE_US_MAX: Final = 300 * SECOND
-"""Maximum cluster time for one slide, in microseconds. A slide that takes longer is reported as
-stuck.
+"""Maximum cluster time for one step of a slide, in microseconds. A step that takes longer is
+reported as stuck. The speaker's pauses don't count.
 """
 SLIDE_TIMEOUT_S: Final = 300.0
-"""Maximum wall-clock time for one slide, in seconds."""
+"""Maximum wall-clock time for one step of a slide, in seconds."""
 CONDITION_WAIT_US: Final = 30 * SECOND
 """Microseconds to wait for a cue with an `at` trigger after everything else on the slide has
 finished.
@@ -111,6 +112,7 @@ async def check_deck(
     only_slide_index: int | None = None,
     on_step: Callable[[RunningTalk], None] | None = None,
     listeners: Sequence[TalkListener] = (),
+    pace: Pace = NO_PAUSES,
 ) -> DeckReport:
     """Run the deck and return a report of its claims and cues.
 
@@ -131,7 +133,7 @@ async def check_deck(
     try:
         for index in indexes:
             performance.go_to_slide(index)
-            stuck = await _run_slide(performance, on_step or (lambda _performance: None))
+            stuck = await _run_slide(performance, on_step or (lambda _performance: None), pace)
             director = performance.director
             runs, entered_at = tuple(director.runs), director.entered
             duration_us = backend.now - entered_at
@@ -168,15 +170,61 @@ def _with_unmeasured_claims(
     return (*results, *unknown)
 
 
-async def _run_slide(performance: RunningTalk, on_step: Callable[[RunningTalk], None]) -> ErrorText:
+async def _run_slide(
+    performance: RunningTalk, on_step: Callable[[RunningTalk], None], pace: Pace
+) -> ErrorText:
     """Run the current slide to its end.
 
     Return an empty string, or a description of the pending work if the slide times out.
     """
     director, backend = performance.director, performance.backend
+    await performance.wait_until_idle()
+    index, key_presses = director.place, 0
+    while True:
+        began = backend.now
+        if stuck := await _run_step(performance):
+            return stuck
+        if pause_us := pace.pause_us(director.slide, key_presses, backend.now - began):
+            await _pause(performance, pause_us)
+            if stuck := await _run_step(performance):  # A condition might have started a cue.
+                return stuck
+        on_step(performance)
+        if not _slide_has_more_steps(performance):
+            return ""
+        performance.step_forward()
+        key_presses += 1
+        assert director.place == index, "revealing the next step must not change the slide"
+
+
+async def _pause(performance: RunningTalk, duration_us: int) -> None:
+    """Let the cluster run, and keep evaluating the claims, without pressing a key."""
+    while duration_us > 0:
+        interval_us = min(duration_us, LOOK_US)
+        before = performance.backend.now
+        await _pass_time(performance, interval_us)
+        performance.tick()
+        await performance.wait_until_idle()
+        await asyncio.sleep(0)  # Virtual time never yields to the handler of Ctrl-C.
+        duration_us -= max(interval_us, performance.backend.now - before)
+
+
+async def _pass_time(performance: RunningTalk, duration_us: int) -> bool:
+    """Advance the clocks. Return False if the cluster's clock is stopped."""
+    before = performance.backend.now
+    await performance.backend.pass_time(duration_us)
+    if performance.backend.now != before:
+        return True
+    # After a recording ends, time must still advance for the BEAM nodes.
+    performance.beam.cluster.advance_clock(duration_us)
+    return False
+
+
+async def _run_step(performance: RunningTalk) -> ErrorText:
+    """Run until the slide needs a key press. On timeout, return a description of the pending work."""
+    director, backend = performance.director, performance.backend
     loop = asyncio.get_running_loop()
     deadline = loop.time() + SLIDE_TIMEOUT_S
-    index, idle_us, stalled_steps = director.place, 0, 0
+    began, idle_us, stalled_steps = backend.now, 0, 0
     while True:
         await performance.wait_until_idle()
         performance.tick()
@@ -186,30 +234,20 @@ async def _run_slide(performance: RunningTalk, on_step: Callable[[RunningTalk], 
         waiting_for = director.wait_reason()
         if waiting_for not in ("key", "end") or _has_pending_deadline(performance):
             idle_us = 0
-        elif _slide_has_more_steps(performance):
-            idle_us = 0
-            on_step(performance)
-            performance.step_forward()
-            assert director.place == index, "revealing the next step must not change the slide"
-            continue
         elif (
-            not _slide_awaits_condition(performance)
+            _slide_has_more_steps(performance)
+            or not _slide_awaits_condition(performance)
             or idle_us >= CONDITION_WAIT_US
             or stalled_steps > STALLED_STEPS_MAX
         ):
-            on_step(performance)
             return ""
         else:
             idle_us += STEP_US
-        timed_out = backend.now - director.entered > SLIDE_US_MAX or loop.time() > deadline
+        timed_out = backend.now - began > SLIDE_US_MAX or loop.time() > deadline
         if timed_out or stalled_steps > STALLED_STEPS_MAX:
             pending_steps = [str(run.step) for run in director.runs if not run.has_ended]
             return "; ".join(pending_steps) or "a claim's deadline"
-        before = backend.now
-        await backend.pass_time(STEP_US)
-        stalled_steps = stalled_steps + 1 if backend.now == before else 0
-        if stalled_steps:  # After a recording ends, time must still advance for the BEAM nodes.
-            performance.beam.cluster.advance_clock(STEP_US)
+        stalled_steps = 0 if await _pass_time(performance, STEP_US) else stalled_steps + 1
 
 
 def _has_pending_deadline(performance: RunningTalk) -> bool:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import port
+from tui.cli.argument_types import parse_seconds, port
 from tui.cli.errors import EXIT_FAILURE, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance_options, appearance_from_args
 from tui.cli.output import print_result, say, warn
@@ -213,6 +213,17 @@ def add_talk_command(commands: Commands) -> None:
         help="Run --check on real node processes instead of the simulator",
     )
     add(
+        "--paced",
+        action="store_true",
+        help="Make --check stay on each step for as long as its speaker notes take to read aloud",
+    )
+    add(
+        "--interruption",
+        type=parse_seconds,
+        metavar="SECONDS",
+        help="Additional time that --check waits before each key press (default: none)",
+    )
+    add(
         "--junit",
         type=Path,
         metavar="FILE",
@@ -356,7 +367,14 @@ def _validate_options(args: argparse.Namespace) -> None:
         raise CommandError("--from and --recorded cannot be used together", EXIT_USAGE)
     if (args.recorded is not None or args.shipped) and args.rehearse is not None:
         raise CommandError("--rehearse cannot be used with --from or --recorded", EXIT_USAGE)
-    if not (args.check or args.export) and (args.json or args.junit):
+    if not checked:
+        _reject_check_options(args)
+
+
+def _reject_check_options(args: argparse.Namespace) -> None:
+    if args.paced or args.interruption:
+        raise CommandError("--paced and --interruption require --check", EXIT_USAGE)
+    if args.json or args.junit:
         raise CommandError("--json and --junit require --check", EXIT_USAGE)
 
 
@@ -444,6 +462,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from talk.check import check_deck, experiments_with_claims
     from talk.deck.titles import deck_title
     from talk.export import TalkExporter
+    from talk.pacing import Pace
     from talk.stage.live import LiveBackend
     from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.simulated import SimulatedBackend
@@ -478,6 +497,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
                 only_slide_index=only,
                 on_step=export.collector,
                 listeners=listeners,
+                pace=Pace(args.paced, round((args.interruption or 0) * 1e6)),
             )
             await export.wait_for_animations()
         finally:
@@ -505,7 +525,9 @@ def _format_rerun_command(args: argparse.Namespace) -> str:
     deck = [] if args.deck is None else [str(args.deck)]
     real = ["--real"] if args.real else []
     real += ["--from", str(args.recorded)] if args.recorded is not None else []
-    return " ".join([args.prog, "talk", *deck, "--check", *real, "--seed", str(args.seed)])
+    pace = ["--paced"] if args.paced else []
+    pace += ["--interruption", f"{args.interruption:g}"] if args.interruption else []
+    return " ".join([args.prog, "talk", *deck, "--check", *real, *pace, "--seed", str(args.seed)])
 
 
 # --- The overlay command ---------------------------------------------------------------------------

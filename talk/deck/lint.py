@@ -35,6 +35,7 @@ from talk.deck.model import (
     ClusterSpec,
     Deck,
     DeckClaim,
+    Hold,
     Predicate,
     Say,
     Slide,
@@ -142,8 +143,14 @@ def speaking_time_s(slide: Slide) -> float:
 
     Key presses, stage directions in parentheses and the optional text after `More:` don't count.
     """
-    notes = re.sub(r"\([^()]*\)", "", _KEY_PRESS.sub("", slide.notes.partition("More:")[0]))
-    return len(notes.split()) / WORDS_PER_SECOND
+    return sum(speaking_times_by_step_s(slide))
+
+
+def speaking_times_by_step_s(slide: Slide) -> list[float]:
+    """Estimate the speaking time before, between and after the key presses in a slide's notes."""
+    passages = _KEY_PRESS.split(slide.notes.partition("More:")[0])
+    spoken = (re.sub(r"\([^()]*\)", "", passage) for passage in passages)
+    return [len(passage.split()) / WORDS_PER_SECOND for passage in spoken]
 
 
 def strip_stage_directions(notes: str) -> str:
@@ -239,6 +246,7 @@ def _check_cues(slide: Slide) -> Iterator[LintWarning]:
 
 def _check_claims(slide: Slide) -> Iterator[LintWarning]:
     names = {cue.alias for cue in slide.cues if cue.alias}
+    names |= {hold.alias for hold in slide.cue_steps(Hold)}
     played = {act.args[0] for act in slide_actions(slide) if act.verb == "play" and act.args}
     for claim in slide.claims:
         if claim.pair:

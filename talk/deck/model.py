@@ -119,7 +119,7 @@ class Predicate(Struct, frozen=True):
     """Whether the condition applies to the BEAM nodes instead of the masterless cluster."""
 
 
-ClaimTimingRule = Literal["always", "within", "at"]
+ClaimTimingRule = Literal["always", "within", "at", "until"]
 
 
 class DeckClaim(Struct, frozen=True):
@@ -135,6 +135,8 @@ class DeckClaim(Struct, frozen=True):
     - `within`: the condition must hold at some moment within `within_us`.
     - `at`: the condition is evaluated once, as soon as it can be measured. The alias "end" means
       after all cues of the slide have finished.
+    - `until`: the condition must hold in the displayed picture for as long as the slide waits for
+      the key press that `alias` names. The alias "end" is the key press that leaves the slide.
     """
 
     text: str
@@ -208,6 +210,8 @@ class Hold(Struct, frozen=True, tag="hold"):
     """A step in a slide's script that waits until the presenter presses a key."""
 
     line: int = 0
+    alias: str = ""
+    """The name by which `until` claims refer to the key press."""
 
 
 class Say(Struct, frozen=True, tag="say"):

@@ -22,6 +22,7 @@ from talk.deck.model import (
     DeckClaim,
     DeckError,
     Diagram,
+    Hold,
     Predicate,
     Slide,
     Wait,
@@ -343,15 +344,28 @@ class SlideDraft:
             )
         return int(text)
 
+    def _key_press_names(self) -> list[str]:
+        """Return the names of the cues and holds that wait for a key press."""
+        names = [cue.alias for cue in self._cues if cue.alias and cue.trigger.kind == "key"]
+        for step in (step for cue in self._cues for step in cue.steps):
+            if isinstance(step, Hold) and step.alias:
+                if step.alias in names:
+                    message = f"two key presses are named {quote_for_error(step.alias)}; rename one of them"
+                    raise self._starting_file.error(step.line, message)
+                names.append(step.alias)
+        return names
+
     def _check_cue_names(self) -> None:
-        known = [cue.alias for cue in self._cues if cue.alias]
+        cues = [cue.alias for cue in self._cues if cue.alias]
+        key_presses = self._key_press_names()
         for claim in self._claims:
+            noun, known = ("key press", key_presses) if claim.when == "until" else ("cue", cues)
             if claim.alias and claim.alias != END and claim.alias not in known:
                 hint = suggest_keyword(claim.alias, (*known, END))
                 with self.context.collect_errors():
                     raise self._starting_file.error(
                         claim.line,
-                        f"this slide has no cue named {quote_for_error(claim.alias)}; {hint}",
+                        f"this slide has no {noun} named {quote_for_error(claim.alias)}; {hint}",
                     )
 
     def _check_node_and_room_names(self, state: DeckParseState) -> None:

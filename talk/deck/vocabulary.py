@@ -219,6 +219,7 @@ STEPS: Sequence[Row] = (
     ("freeze, unfreeze", "freeze or unfreeze the diagram; the cluster keeps running"),
     ("sleep 2s", "wait for this much cluster time"),
     ("hold", "wait until the speaker presses Space"),
+    ("hold as NAME", "wait for Space, and name that key press for `until` claims"),
 )
 TRIGGER_ROWS: Sequence[Row] = (
     ("on enter", "when the slide is entered (default)"),
@@ -234,6 +235,7 @@ CLAIMS: Sequence[Row] = (
         "true at some moment before the deadline; `of NAME` counts from that cue",
     ),
     ("SENTENCE: PREDICATE at NAME", "true when that cue acts; `at end` means after all cues"),
+    ("SENTENCE: PREDICATE until NAME", "true while the slide waits for that key press, or `end`"),
     ("  ... as predicted", "the claim predicts a failure, so it is not marked as a success"),
     ("pair NAME", "all claims of a do/don't experiment that this slide runs"),
 )

@@ -37,7 +37,7 @@ from talk.deck.model import (
     is_in_main_sequence,
 )
 from talk.deck.versions import has_same_demo, matching_slide_index
-from talk.stage.claims import describe_predicate, rename_predicate_nodes
+from talk.stage.claims import END, describe_predicate, rename_predicate_nodes
 
 # --- inputs and commands ---------------------------------------------------------------------------
 
@@ -293,6 +293,20 @@ class DeckRunner:
         if any(run.state == "pending" and run.cue.trigger.kind == "key" for run in self.runs):
             return "key"
         return "end" if self._next_slide_index() is None else "key"
+
+    @property
+    def awaited_key_name(self) -> str:
+        """The name of the hold or cue that is waiting for a key press, or `END` after the last cue.
+        Empty if the key press has no name or a cue is running.
+        """
+        if self.wait_reason() in ("cue", "cluster"):
+            return ""
+        for run in self.runs:
+            if run.state == "holding" and isinstance(run.step, Hold):
+                return run.step.alias
+        if (pending := self._next_keypress_cue_index()) is not None:
+            return self.runs[pending].cue.alias
+        return END if all(run.has_ended for run in self.runs) else ""
 
     def _starts_automatically(self, run: CueProgress) -> bool:
         """Return whether a pending cue will start automatically, on entry or after a delay."""

@@ -1,4 +1,4 @@
-"""Parser for claims: `SENTENCE: PREDICATE always|within TIME|at CUE`."""
+"""Parser for claims: `SENTENCE: PREDICATE always|within TIME|at CUE|until KEY`."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.model import ClaimTimingRule, DeckClaim
 
 CLAIM_FORMS = (
-    "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"
-    ", or `pair NAME`"
+    "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]`, `... at CUE|end`, "
+    "`... until KEY|end`, or `pair NAME`"
 )
 _ClaimTiming = tuple[ClaimTimingRule, str, int, list[str]]
 """A claim's rule, its cue's name, its deadline in microseconds, and the words of its condition."""
@@ -60,6 +60,8 @@ def _parse_claim_timing(source: DeckSource, words: list[str], line: int) -> _Cla
             return "within", _parse_cue_name(source, alias, line), within, measured
         case [*measured, "at", alias]:
             return "at", _parse_cue_name(source, alias, line), 0, measured
+        case [*measured, "until", alias]:
+            return "until", _parse_cue_name(source, alias, line), 0, measured
         case _:
             raise source.error(
                 line,

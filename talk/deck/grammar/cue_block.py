@@ -202,17 +202,20 @@ def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     return parse_number(text)
 
 
+def _parse_alias(source: DeckSource, text: str, line: int) -> str:
+    if not ALIAS.fullmatch(text) or text == END:
+        raise source.error(
+            line, f"invalid cue name {quote_for_error(text)}; use a lowercase word other than `end`"
+        )
+    return text
+
+
 def _parse_trigger_and_cue_name(
     context: BlockContext, words: list[str], line: int
 ) -> tuple[CueTrigger, str]:
     source, alias = context.source, ""
     if len(words) >= 2 and words[-2] == "as":
-        alias, words = words[-1], words[:-2]
-        if not ALIAS.fullmatch(alias) or alias == END:
-            raise source.error(
-                line,
-                f"invalid cue name {quote_for_error(alias)}; use a lowercase word other than `end`",
-            )
+        alias, words = _parse_alias(source, words[-1], line), words[:-2]
     if words[0] == "on":
         words = words[1:]
     kind, rest = (words[0], words[1:]) if words else ("", [])
@@ -259,8 +262,8 @@ def _parse_step(context: BlockContext, words: list[DeckToken], text: str, line: 
             if len(rest) != 1:
                 raise source.error(line, "`sleep` takes one duration, as in `sleep 2s`")
             return Sleep(source.parse_duration_us(rest[0], line, "sleep"), line)
-        case "hold" if not rest:
-            return Hold(line)
+        case "hold" if not rest or rest[0] == "as":
+            return Hold(line, _parse_alias(source, " ".join(rest[1:]), line) if rest else "")
         case "freeze" | "unfreeze":
             if rest:
                 raise source.error(line, f"{first} takes no arguments")
