@@ -35,6 +35,7 @@ from cluster.values.observed import (
     SkippedCheck,
 )
 from cluster.values.pipelines import StageRow, Way
+from cluster.values.process_messages import LinkCount, MessageCount, MessageUpdate, ProcessMessage
 from cluster.values.rooms import Token
 from cluster.values.snapshot import (
     NO_MASTER,
@@ -1218,6 +1219,23 @@ class EvidenceObserved(Struct, frozen=True, array_like=True, tag="service.eviden
     evidence: Evidence | None
 
 
+class MessagesObserved(Struct, frozen=True, array_like=True, tag="app.messages"):
+    """An application's processes sent messages between nodes. Apply `messages` before `updates`."""
+
+    messages: tuple[ProcessMessage, ...]
+    updates: tuple[MessageUpdate, ...] = ()
+
+
+class MessagesCounted(Struct, frozen=True, array_like=True, tag="app.count"):
+    """The traffic between an application's nodes in the last `interval_us`."""
+
+    interval_us: int
+    counts: tuple[MessageCount, ...]
+    links: tuple[LinkCount, ...]
+    unlisted: int = 0
+    """Number of decoded messages that are in `counts`, but in no `MessagesObserved`."""
+
+
 class KindUnknown(Struct, frozen=True, array_like=True, tag="kind.unknown"):
     """A placeholder for an event that this release can't decode.
 
@@ -1318,6 +1336,8 @@ Payload = (
     | RecoveryObserved
     | ChecksSkipped
     | EvidenceObserved
+    | MessagesObserved
+    | MessagesCounted
     | KindUnknown
 )
 

@@ -29,8 +29,10 @@ from cluster.facts import (
     MemberFlapped,
     MessageDropped,
     MessageReceived,
+    MessagesCounted,
     MessageSent,
     MessagesMissed,
+    MessagesObserved,
     NameClaimed,
     NameFenced,
     NameLost,
@@ -108,6 +110,13 @@ from cluster.values.observed import (
     SkippedCheck,
 )
 from cluster.values.pipelines import StageRow
+from cluster.values.process_messages import (
+    LinkCount,
+    MessageCount,
+    MessageUpdate,
+    ProcessMessage,
+    ProcessRef,
+)
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, HintCount, OperationRates
 from cluster.values.writes import NodeWrites, WriteSpan
@@ -206,6 +215,11 @@ EVERY: list[Payload] = [
     RecoveryObserved(NodeRecovery(N2, START, (RecoveryStage(N2, "Repair", "manual"),))),
     ChecksSkipped((SkippedCheck("the alarms", "permission denied", (N2,)),)),
     EvidenceObserved(Evidence((N2,), (Requirement("quorum", "the quorum", (N2,)),))),
+    MessagesObserved(
+        (ProcessMessage(1, START, "call", ProcessRef(N2), ProcessRef(N1, "<0.9.0>", ":cart", ":global"), ":add", "{:add, _}", 80, held=True),),
+        (MessageUpdate(1, START, "lost"),),
+    ),
+    MessagesCounted(1_000_000, (MessageCount(N2, N1, ":cart", "call", ":add", "", 1, 80),), (LinkCount(N2, N1, "decoded", 2, 130, 1),)),
     WatchSampled(100, (N1, N2), 2, 99),
     ServiceObserved((Finding("writes-refused", "n2 refuses writes", "its disk is full", (N2,)),), 100_000),
     FlowStopped("quiz", (StageRow("grade", 1, "relay", 3, 5, 8, 9, 6, 2, 1),), N2),
