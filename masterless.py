@@ -253,7 +253,7 @@ ADD = (
     "tui.cli.commands.run:add_maelstrom_command",
     "tui.cli.commands.guide:add_help_commands",
 )
-"""Functions that register commands, in `--help` order. They are imported only until the requested
+"""Functions that register commands. They are imported only until the requested
 command is found.
 """
 _ADD_OF_CLIENT_COMMAND = {
@@ -277,10 +277,9 @@ Run, inspect and simulate masterless clusters.
 
 examples:
   %(prog)s demo                    Run a five-node demo in the dashboard
-  %(prog)s learn                   Take the hands-on tutorial
-  %(prog)s sim                     Simulate a cluster (d steps through messages)
-  %(prog)s up 3                    Start a local three-node cluster
+  %(prog)s talk                    Present the talk (Space advances, q quits)
   %(prog)s inspect 127.0.0.1:7500  Open the dashboard for a running cluster
+  %(prog)s mix my_app              Run an Elixir project as a cluster
 
 The default command is demo. Run '%(prog)s COMMAND --help' for the options of
 a command, or '%(prog)s help' to list the pages of the manual.
@@ -370,12 +369,12 @@ def parser(called: list[str], prog: str) -> Parser:
 
     from cluster.version import VERSION
     from tui.cli.parser import Commands, Parser
-    from tui.cli.text.help_layout import ExamplesFormatter
+    from tui.cli.text.help_layout import OverviewFormatter
 
     top = Parser(
         prog=prog,
         description=DESCRIPTION,
-        formatter_class=ExamplesFormatter,
+        formatter_class=OverviewFormatter,
     )
     top.set_defaults(prog=prog, tutorial=_run_with_tutorial)
     version = f"masterless {VERSION}"  # verbatim

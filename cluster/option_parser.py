@@ -22,8 +22,13 @@ class OptionParser(argparse.ArgumentParser):
         if self.add_help:
             self._option_string_actions["--help"].help = "Show this help message and exit"
 
+    def _can_abbreviate(self, action: argparse.Action) -> bool:  # noqa: ARG002
+        """Return whether a prefix of an option's name can select the option."""
+        return True
+
     def _get_option_tuples(self, option_string: str) -> Any:
         matches = super()._get_option_tuples(option_string)
+        matches = [match for match in matches if self._can_abbreviate(match[0])]
         older = [
             match
             for match in matches

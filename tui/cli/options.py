@@ -59,8 +59,14 @@ def add_address_argument(
     parser.add_argument(
         "address", type=address, metavar="ADDRESS", help=WHERE if allow_external else ADDRESS_HELP
     )
+    add_address_alias(parser)
     if json:
         parser.add_argument("--json", action="store_true", help=JSON_HELP)
+
+
+def add_address_alias(parser: Parser) -> None:
+    """Accept the ADDRESS argument as `--at ADDRESS` too, which is the form that `kv` requires."""
+    parser.add_positional_alias("--at", "Alternative to the ADDRESS argument")
 
 
 def add_node_address_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:

@@ -37,11 +37,21 @@ contain it.
 """
 
 
+class _PositionalAlias(argparse.Action):
+    """An option that supplies the first positional argument. `Parser` moves the option's value there
+    before it parses the arguments, so this action runs only if the option is repeated.
+    """
+
+    def __call__(self, *_arguments: Any, **_keywords: Any) -> Never:
+        raise argparse.ArgumentError(self, "cannot be specified more than once")
+
+
 class Parser(OptionParser):
     """An argument parser that reports an error in one line, without the usage text."""
 
     takes_any_text = False
     """Whether an unknown option counts as a positional argument."""
+    _positional_alias: argparse.Action | None = None
     _mixes = False
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
@@ -49,6 +59,21 @@ class Parser(OptionParser):
     def add_flag(self, option: str, help_text: str) -> None:
         """Add an option that takes no value and is off by default."""
         self.add_argument(option, action="store_true", help=help_text)
+
+    def add_positional_alias(self, option: str, help_text: str) -> None:
+        """Let `option` supply the first positional argument, which must have been added."""
+        positional = self._get_positional_actions()[0]
+        self._positional_alias = self.add_argument(
+            option,
+            action=_PositionalAlias,
+            type=positional.type or str,
+            default=argparse.SUPPRESS,
+            metavar=positional.metavar,
+            help=help_text,
+        )
+
+    def _can_abbreviate(self, action: argparse.Action) -> bool:
+        return action is not self._positional_alias
 
     def _misspelled_option_hint(self) -> str:
         """Look for a misspelled option in the arguments. Return an error message for the first one,
@@ -88,6 +113,8 @@ class Parser(OptionParser):
             args = [
                 a if "--" in args or any(o.startswith(a) for o in known) else FREE + a for a in args
             ]
+        if self._positional_alias is not None:
+            args = _move_value_to_front(args, self._positional_alias.option_strings[0])
         self._arguments = tuple(_escape_positionals(args))
         try:
             parsed, unknown = self.parse_known_intermixed_args(_escape_positionals(args), namespace)
@@ -100,6 +127,19 @@ class Parser(OptionParser):
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         return super()._get_value(action, arg_string.removeprefix(FREE))
+
+
+def _move_value_to_front(arguments: list[str], option: str) -> list[str]:
+    """Turn the value of the first `option` into the first positional argument."""
+    for index, argument in enumerate(arguments):
+        if argument == "--":
+            break
+        before, after = arguments[:index], arguments[index + 1 :]
+        if argument.startswith(f"{option}="):
+            return [FREE + argument.partition("=")[2], *before, *after]
+        if argument == option and after and not after[0].startswith("-"):
+            return [after[0], *before, *after[1:]]
+    return arguments
 
 
 def _escape_positionals(arguments: list[str]) -> list[str]:

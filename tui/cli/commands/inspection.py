@@ -30,6 +30,7 @@ from tui.cli.http_requests import (
 from tui.cli.options import (
     PLAIN_HELP,
     WHERE,
+    add_address_alias,
     add_address_argument,
     add_appearance_options,
     add_credential_options,
@@ -127,7 +128,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command.add_argument(
         "--key",
         metavar="KEY",
-        help="Key whose owners to show on the rings of an external system. A Cassandra key is text unless it starts with a type hint, as in (int)42",
+        help="Key whose partition and owners to show. A Cassandra key is text unless it starts with a type hint, as in (int)42",
     )
     command = commands.add(
         "incidents", incidents_command, "List node failures and the stages of their recovery"
@@ -327,8 +328,8 @@ def members_command(args: argparse.Namespace) -> ExitStatus:
 
 def ring_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.json_text import to_json
+    from tui.cli.text.ring import key_json, key_text, ring_text, rings_json, rings_text
     from tui.cli.text.ring import ring_json as ring_document
-    from tui.cli.text.ring import ring_text, rings_json, rings_text
     from tui.status.state.coverage import most_common_ring
     from tui.status.text.external_systems import unavailable_reason
 
@@ -338,9 +339,13 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
         return print_result(to_json(result | rings_json(view, now, args.name, args.key)))
     if view.observed.rings:
         return print_result(rings_text(view, now, args.name, args.key))
-    if args.name is not None or args.key is not None:
-        message = f"--name and --key need named rings, and this cluster has none. {none}"
+    if args.name is not None:
+        message = f"--name needs named rings, and this cluster has none. {none}"
         raise CommandError(message.rstrip(), EXIT_USAGE)
+    if args.key is not None and args.json:
+        return print_result(to_json(result | {"key": key_json(view, now, args.key)}))
+    if args.key is not None:
+        return print_result(key_text(view, now, args.key))
     table = most_common_ring(view.nodes, now)
     return print_result(
         to_json(result) if args.json else [none] if none else ring_text(result, table)
@@ -370,6 +375,7 @@ def add_recording_commands(commands: Commands) -> None:
         "record", record_command, "Record the events of a running cluster to a file"
     )
     command.add_argument("address", type=address, nargs="?", metavar="ADDRESS", help=WHERE)
+    add_address_alias(command)
     command.add_argument(
         "file",
         type=Path,

@@ -17,7 +17,7 @@ from tui.cli.argument_types import (
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.http_requests import cluster_view, send_command, send_request
-from tui.cli.options import add_address_argument, add_node_address_option
+from tui.cli.options import add_address_alias, add_address_argument, add_node_address_option
 from tui.cli.output import print_result, redirect_to_devnull, say
 from tui.cli.parser import Commands, Parser, run_async
 
@@ -198,6 +198,7 @@ def add_rebalance_commands(commands: Commands) -> None:
         metavar="ADDRESS",
         help="HTTP address of the node to drain, as HOST:PORT",
     )
+    add_address_alias(command)
     command.add_flag("--undo", "Cancel the drain, so that the node owns partitions again")
 
     command = commands.add(

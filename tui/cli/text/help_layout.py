@@ -9,6 +9,14 @@ from typing import Final
 _TEXT_WIDTH_MAX: Final = 79
 _COLUMN_WIDTH_MIN: Final = 20
 """Minimum width of a column of descriptions. With less space, they go below their names."""
+COMMAND_GROUPS: Final = {
+    "start here": ("demo", "learn", "talk", "inspect", "mix", "sim", "help"),
+    "check a running cluster": ("status", "members", "ring", "incidents", "record", "replay"),
+    "run and operate a cluster": ("up", "node", "plan", "drain", "transfers", "forget", "fault"),
+    "work with data": ("kv", "room", "rooms", "flow"),
+    "run experiments": ("compare", "pair", "overlay", "maelstrom"),
+}
+"""The commands of each job, in the order of `--help`. All other commands follow in a last group."""
 
 
 def _terminal_width() -> int:
@@ -49,3 +57,23 @@ class ExamplesFormatter(argparse.HelpFormatter):
             entries = [format_entry(name, description, name_width) for name, description in rows]
             blocks.append("\n".join([wrap_to_terminal(" ".join(heading.split())), *entries]))
         return "\n\n".join(blocks)
+
+
+class OverviewFormatter(ExamplesFormatter):
+    """The formatter of the top-level `--help`, which lists the commands by job."""
+
+    def _format_action(self, action: argparse.Action) -> str:
+        if not isinstance(action, argparse._SubParsersAction):
+            return super()._format_action(action)
+        summaries = {each.dest: each.help or "" for each in action._choices_actions}
+        name_width = max(map(len, summaries), default=0) + 4
+        blocks: list[str] = []
+        for job, names in (*COMMAND_GROUPS.items(), ("other", tuple(summaries))):
+            entries = [
+                format_entry(f"  {name}", summaries.pop(name), name_width)
+                for name in names
+                if name in summaries
+            ]
+            if entries:
+                blocks.append("\n".join((f"  {job}:", *entries, "")))
+        return "\n".join(blocks)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Container, Sequence
 from typing import Any
 
 from msgspec.structs import asdict
 
+from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing
 from cluster.values.snapshot import RingTable
@@ -28,7 +30,8 @@ from tui.status.state.observed import (
     range_bounds,
     ring_availability,
 )
-from tui.status.state.placement import format_slot_range
+from tui.status.state.placement import PartitionLocation, format_slot_range, locate_partition
+from tui.status.state.system import engine_info
 from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
@@ -171,3 +174,37 @@ def ring_text(document: dict[str, Any], table: RingTable | None = None) -> list[
             for label, owners in zip(labels, document["owners"], strict=True)
         ),
     ]
+
+
+def _locate_own_key(view: ClusterView, now: int, key: str) -> PartitionLocation:
+    """Return the location of a key in a masterless cluster, or raise `CommandError`."""
+    ring = most_common_ring(view.nodes, now)
+    if ring is None or engine_info(view) is not None:
+        message = "--key needs a masterless cluster, or an external system with named rings."
+        raise CommandError(message, EXIT_USAGE)
+    if not key:
+        raise CommandError("invalid --key: the key must not be empty", EXIT_USAGE)
+    encoded = os.fsencode(key)  # These are the bytes that `kv` sends.
+    location = locate_partition(ring, partition_of(encoded, ring.partitions))
+    return location._replace(key=encoded.decode(errors="replace"), hash=key_hash(encoded))
+
+
+def key_json(view: ClusterView, now: int, key: str) -> dict[str, Any]:
+    """Return the hash, the partition and the owners of a key in a masterless cluster."""
+    location = _locate_own_key(view, now, key)
+    return {
+        "key": location.key,
+        "position": location.hash,
+        "partition": location.partition,
+        "owners": list(location.replicas),
+    }
+
+
+def key_text(view: ClusterView, now: int, key: str) -> str:
+    """Describe the location of a key in a masterless cluster."""
+    location = _locate_own_key(view, now, key)
+    label = key if key.isprintable() else repr(key)
+    return (
+        f"key {label} has the hash {location.hash:#010x} and is in partition "
+        f"{location.partition}; owners: {', '.join(location.replicas)}"
+    )
