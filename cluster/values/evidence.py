@@ -26,6 +26,53 @@ RequirementKind = Literal["data", "system-data", "quorum", "operation"]
 """
 
 
+ReplicaRole = Literal["leader", "follower", "non-voter", "peer"]
+"""The role of a replica. A non-voter can't be elected, and a peer belongs to a leaderless system."""
+ReplicaCondition = Literal["current", "behind", "diverged", "unknown"]
+"""Whether a replica has the data. A current replica lacks at most the most recent writes. A diverged
+replica has different data at the same position, which replication won't repair.
+"""
+CaveatKind = Literal["assumption", "no-persistence", "certificate-expiring"]
+"""The kind of a warning. An assumption is something that the system can never show."""
+
+
+class Replica(Struct, frozen=True, array_like=True):
+    """The copy of some data on a running node."""
+
+    node: NodeId
+    role: ReplicaRole
+    state: ReplicaCondition
+    subject: str = "the data"
+    """A noun phrase that completes "a copy of ...", such as "slots 0-99"."""
+    reason: str = ""
+    """A clause that explains any state but "current"."""
+    next_step: str = ""
+    is_recovering: bool = False
+    """Whether the replica is behind for an ordinary reason, such as its first sync. It then raises
+    no alarm, but doesn't count either.
+    """
+
+
+class Caveat(Struct, frozen=True, array_like=True):
+    """A warning that qualifies "Healthy" and "Safe". It never changes the exit status."""
+
+    kind: CaveatKind
+    text: str
+    """A sentence without its final period."""
+    nodes: tuple[NodeId, ...] = ()
+    """The nodes whose stop the warning concerns. Empty if it concerns any node."""
+
+
+class Location(Struct, frozen=True, array_like=True):
+    """The place where a node runs."""
+
+    node: NodeId
+    host: str = ""
+    """The machine, such as a Kubernetes node. If it is empty, the node's address gives the host."""
+    aliases: tuple[str, ...] = ()
+    """Other names that select the node in `--without`, such as its pod. Nodes can share one."""
+
+
 class Requirement(Struct, frozen=True, array_like=True):
     """A statement that `subject` works while at least `needed` of `nodes` run."""
 
@@ -33,8 +80,8 @@ class Requirement(Struct, frozen=True, array_like=True):
     subject: str
     """A noun phrase that completes "... would fail", such as "the etcd quorum"."""
     nodes: tuple[NodeId, ...]
-    """The nodes that are usable for the subject now. This excludes nodes that are down, and
-    replicas that can't take over.
+    """The nodes that are usable for the subject if they have its data. This excludes nodes that are
+    down, and replicas that can't take over.
     """
     needed: int = 1
     ring: RingLayout | None = None
@@ -43,6 +90,14 @@ class Requirement(Struct, frozen=True, array_like=True):
     """The node whose failure interrupts the subject until another of `nodes` has taken over."""
     notes: tuple[str, ...] = ()
     """Sentences about the causes and the further effects of the subject's failure."""
+    replicas: tuple[Replica, ...] = ()
+    """The state of each running replica. Empty if the subject needs no data, as with votes."""
+
+    @property
+    def usable_nodes(self) -> tuple[NodeId, ...]:
+        """The `nodes`, without those whose replica is behind or diverged."""
+        outdated = {each.node for each in self.replicas if each.state in ("behind", "diverged")}
+        return tuple(name for name in self.nodes if name not in outdated)
 
 
 class Evidence(Struct, frozen=True, array_like=True):
@@ -61,3 +116,5 @@ class Evidence(Struct, frozen=True, array_like=True):
     """The members of a large cluster that passed their own checks, although their member lists
     weren't compared.
     """
+    caveats: tuple[Caveat, ...] = ()
+    locations: tuple[Location, ...] = ()
