@@ -189,7 +189,7 @@ async def _run_slide(
             if stuck := await _run_step(performance):  # A condition might have started a cue.
                 return stuck
         on_step(performance)
-        if not _slide_has_more_steps(performance):
+        if not director.has_more_steps:
             return ""
         performance.step_forward()
         key_presses += 1
@@ -235,7 +235,7 @@ async def _run_step(performance: RunningTalk) -> ErrorText:
         if waiting_for not in ("key", "end") or _has_pending_deadline(performance):
             idle_us = 0
         elif (
-            _slide_has_more_steps(performance)
+            director.has_more_steps
             or not _slide_awaits_condition(performance)
             or idle_us >= CONDITION_WAIT_US
             or stalled_steps > STALLED_STEPS_MAX
@@ -253,15 +253,6 @@ async def _run_step(performance: RunningTalk) -> ErrorText:
 def _has_pending_deadline(performance: RunningTalk) -> bool:
     return performance.slide_claims is not None and any(
         j.deadline for j in performance.slide_claims.undecided_claims
-    )
-
-
-def _slide_has_more_steps(performance: RunningTalk) -> bool:
-    """Return whether the next key press would continue the current slide instead of leaving it."""
-    director = performance.director
-    return director.step < director.slide.steps or any(
-        run.state == "holding" or (run.state == "pending" and run.cue.trigger.kind == "key")
-        for run in director.runs
     )
 
 

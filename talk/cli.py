@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from talk.presenter.audience_page import AudiencePage
     from talk.presenter.server import PresenterViewServer
     from talk.stage.app import StageApp
+    from talk.stage.backend import TalkBackend
     from talk.stage.performance import TalkListener
 
 
@@ -83,7 +84,7 @@ def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
 
 
 async def serve_presenter_view(
-    app: StageApp, args: argparse.Namespace
+    app: StageApp, args: argparse.Namespace, token: str = ""
 ) -> PresenterViewServer | None:
     from talk.presenter.server import PresenterViewError, PresenterViewServer
     from talk.rehearsal import TimingError, load_timings
@@ -95,10 +96,11 @@ async def serve_presenter_view(
         notes = PresenterViewServer(
             app.performance, app, load_timings(app.performance.deck), stage=app
         )
-        await notes.start(host, int(args.notes))
+        await notes.start(host, int(args.notes), token)
     except (PresenterViewError, TimingError) as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     app.on_tick.append(notes.update_timers)
+    app.on_resume.append(notes.resume_timer)
     warning = "" if host == LOOPBACK else " Anyone with this URL can control the talk."
     say(f"Presenter view: {notes.address}")
     say(f"  Open it in a browser, or run `talk --notes URL` in another terminal.{warning}")
@@ -173,7 +175,7 @@ NO_TERMINAL_MESSAGE: Final = (
 TALK_EPILOG: Final = """\
 keyboard shortcuts:
   Space  Go to the next step, or wait for the current live demo
-  Left   Go back
+  Left   Go back to the last picture of the previous slide
   N      Start a new cluster for the current slide
   B      Blank the screen
   S      Hide or show the live diagram; the demo keeps running
@@ -396,14 +398,27 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
     return 0
 
 
+def _stage_backend(deck: Deck, args: argparse.Namespace) -> TalkBackend:
+    from talk import cli_files
+    from talk.stage.live import LiveBackend
+    from talk.stage.pair_worker import ExperimentWorkers
+    from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
+
+    if args.recorded is not None:
+        return cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
+    workers = ExperimentWorkers(args.seed)
+    workers.preload_results(cli_files.saved_experiment_results(deck))
+    if args.simulated:
+        return RealTimeSimBackend(SimulatedBackend(args.seed, workers))
+    return LiveBackend(args.seed, workers)
+
+
 async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
 
     from talk import cli_files
+    from talk.presenter.bookmark import Bookmark
     from talk.stage.app import StageApp, StageOptions
-    from talk.stage.live import LiveBackend
-    from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.performance import RunningTalk
-    from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
     from tui.dashboard.heap import configure_gc
     from tui.fullscreen.runner import run_full_screen
     from tui.terminal import is_ansi_terminal
@@ -416,20 +431,14 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
         return cli_files.print_slides(deck, start)
     if not has_terminal and (args.serve is None or args.notes is None):
         raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
-    if args.recorded is not None:
-        backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
-    else:
-        workers = ExperimentWorkers(args.seed)
-        workers.preload_results(cli_files.saved_experiment_results(deck))
-        backend = (
-            RealTimeSimBackend(SimulatedBackend(args.seed, workers))
-            if args.simulated
-            else LiveBackend(args.seed, workers)
-        )
-    performance = RunningTalk(deck, backend)
+    performance = RunningTalk(deck, _stage_backend(deck, args))
     cli_files.attach_fallback_recording(deck, performance)
-    app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
-    notes = await serve_presenter_view(app, args)
+    bookmark = Bookmark(deck)
+    options = StageOptions(appearance_from_args(args), start, args.seed, bookmark.resume_point)
+    app = StageApp(performance, options)
+    notes = await serve_presenter_view(app, args, bookmark.token)
+    bookmark.token = notes.token if notes is not None else ""
+    app.on_tick.append(lambda: bookmark.update(app))
     if args.rehearse is None:  # A recording belongs to one version of the deck.
         reloader = cli_files.reload_deck_on_save(app)
         reloader.on_reload += [notes.reload_deck] if notes is not None else []
@@ -453,6 +462,8 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
                     await page.stop()
             await app.films.stop()  # Stop the workers even if the app crashed.
             await performance.stop()
+    if app.has_quit:
+        bookmark.remove()
     return status
 
 

@@ -58,6 +58,11 @@ class TalkTimingTracker:
         """Return the seconds since the timer started, or 0 if it hasn't started."""
         return now_s - self._started_s if self._started_s is not None else 0.0
 
+    def resume_at(self, elapsed_s: float, now_s: float) -> None:
+        """Continue the timer of an interrupted talk, which has already passed the earlier slides."""
+        self._started_s = now_s - elapsed_s
+        self.first, self._first_known = 1, True
+
     def update_timings(self, director: DeckRunner, now_us: int, now_s: float) -> None:
         """Update the timings after a tick. `now_us` is the cluster's clock, and `now_s` is
         wall-clock time.

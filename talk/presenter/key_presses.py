@@ -35,6 +35,7 @@ def wrap_note(paragraph: str, width: int) -> list[StyledText]:
     """Wrap a paragraph of the speaker notes. An instruction to press a key is split across lines
     only if it is too wide for one line.
     """
+    paragraph = re.sub(r"`([^`]+)`", r"\1", paragraph)
     words: list[tuple[str, str]] = []
     for index, part in enumerate(split_speech_and_key_presses(paragraph)):
         if index % 2 and text_width(part) + 2 <= width:

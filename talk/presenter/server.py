@@ -246,6 +246,7 @@ class PresenterViewServer:
         self.follower = TalkTimingTracker(len(performance.deck.slides))
         self._site: PresenterSite | None = None
         self._address = ""
+        self.token = ""
         self._snapshot_s = -1.0
         self._text = b""
         self._machine_load, self._load_measured_s = "", -MACHINE_S
@@ -259,9 +260,9 @@ class PresenterViewServer:
     def viewer_count(self) -> int:
         return len(self._site.pages) if self._site is not None else 0
 
-    async def start(self, host: str, port: int) -> None:
-        """Start the server with a new token. Raise `PresenterViewError` on failure."""
-        token = generate_token()
+    async def start(self, host: str, port: int, token: str = "") -> None:
+        """Start the server, by default with a new token. Raise `PresenterViewError` on failure."""
+        token = self.token = token or generate_token()
         first = msgspec.json.encode(self._programme).decode()
         site = PresenterSite(host, token, first, self._forward_key_press, self._current_slide_svg)
         await site.start(port)
@@ -279,6 +280,9 @@ class PresenterViewServer:
         if self.viewer_count and now_s - self._snapshot_s >= 1 / MOMENTS_HZ:
             self._snapshot_s = now_s
             self._publish_snapshot(now_s)
+
+    def resume_timer(self, elapsed_s: int) -> None:
+        self.follower.resume_at(elapsed_s, self._clock())
 
     def reload_deck(self) -> None:
         """Update the presenter views after the performance has switched to an edited deck."""

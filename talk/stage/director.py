@@ -5,8 +5,8 @@ prepare a cluster, perform an action or switch to the recording. The director do
 evaluates conditions through `TimeAndState.met`, so the same deck runs on real processes, in virtual
 time and from a recording, and tests can use random decks and keys.
 
-When the presenter returns to a slide, its cues wait for a key press, so that no fault is repeated
-automatically.
+On stage, `talk.stage.navigation` shows earlier slides without moving the director. If the director
+itself returns to a slide, the cues wait for a key press, so that no fault is repeated automatically.
 """
 
 from __future__ import annotations
@@ -258,6 +258,44 @@ class DeckRunner:
         return self.deck.slides[place] if place is not None else None
 
     @property
+    def main_index(self) -> int:
+        """The index of the current slide or, during a question, of the slide to return to."""
+        if is_in_main_sequence(self.slide) or self._return_index is None:
+            return self.place
+        return self._return_index
+
+    @property
+    def previous_slide_index(self) -> int | None:
+        if self.main_index != self.place:
+            return self.main_index
+        before = (i for i in range(self.place) if is_in_main_sequence(self.deck.slides[i]))
+        return max(before, default=None)
+
+    @property
+    def has_more_steps(self) -> bool:
+        """Whether the next key press would continue the current slide instead of leaving it."""
+        return (
+            self.step < self.slide.steps
+            or self._first_cue_index_with_state("holding") is not None
+            or self._next_keypress_cue_index() is not None
+        )
+
+    @property
+    def returns_to_talk_on_key(self) -> bool:
+        """Whether the next key press ends the answer to a question, or the appendix."""
+        is_skipping = self._skip_warned_at is not None
+        is_ready = is_skipping or self.wait_reason() == "key"
+        return is_ready and not self.has_more_steps and self._next_slide_index() == self.main_index
+
+    def preview(self, slide_index: int) -> DeckRunner:
+        """Return a separate director that shows all the text of a slide, and has no cues to run."""
+        other = DeckRunner(self.deck)
+        other.place = slide_index
+        other.step = other.slide.steps
+        other.live = next(iter(other.slide.diagrams), None)
+        return other
+
+    @property
     def overdue_step_warning(self) -> str:
         """A warning about the first scripted step that has waited too long for its condition. It is
         empty if no step is overdue.
@@ -326,9 +364,13 @@ class DeckRunner:
         self._open_slide(slide_index, moment, is_revisit=is_revisit)
         return self._take_pending_commands()
 
-    def restart_slide(self, moment: TimeAndState) -> list[StageCommand]:
-        """Restart the current slide on a new cluster."""
-        self._open_slide(self.place, moment, new_cluster=True)
+    def restart_slide(
+        self, moment: TimeAndState, slide_index: int | None = None
+    ) -> list[StageCommand]:
+        """Restart a slide, by default the current one, on a new cluster."""
+        self._open_slide(
+            self.place if slide_index is None else slide_index, moment, new_cluster=True
+        )
         return self._take_pending_commands()
 
     def replace_deck(
@@ -364,13 +406,10 @@ class DeckRunner:
     def step_backward(self, moment: TimeAndState) -> list[StageCommand]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
         self.notice = ""
-        before = [i for i in range(self.place) if is_in_main_sequence(self.deck.slides[i])]
-        if self._return_index is not None and not is_in_main_sequence(self.slide):
-            before = [self._return_index]
         if self.step > 0:
             self.step -= 1
-        elif before:
-            self._open_slide(before[-1], moment, is_revisit=True)
+        elif (previous := self.previous_slide_index) is not None:
+            self._open_slide(previous, moment, is_revisit=True)
         else:
             self.notice = AT_FIRST_SLIDE
         return self._take_pending_commands()

@@ -129,8 +129,12 @@ function showNextSlide(slide) {
 // The parts at odd indexes are key presses.
 function noteParagraph(parts) {
   const paragraph = element("p");
-  paragraph.append(...parts.map((text, index) => (index % 2 ? element("kbd", text) : text)));
+  paragraph.append(...parts.flatMap((text, index) => (index % 2 ? element("kbd", text) : withCode(text))));
   return paragraph;
+}
+
+function withCode(text) {
+  return text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? element("code", part) : part));
 }
 
 function scrollToCurrentCue() {

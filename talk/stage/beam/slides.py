@@ -74,9 +74,8 @@ class BeamSlideController:
             and (self._acting[place] or any(s.kind == BEAM for s in diagrams_of(slide)))
             for place, slide in enumerate(deck.slides)
         ]
-        main_indexes = (
-            place for place, slide in enumerate(deck.slides) if is_in_main_sequence(slide)
-        )
+        self._is_main = [is_in_main_sequence(slide) for slide in deck.slides]
+        main_indexes = (place for place, is_main in enumerate(self._is_main) if is_main)
         self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
         self._place = slide_index
 
@@ -117,7 +116,9 @@ class BeamSlideController:
         upcoming = range(slide_index, slide_index + 1 + AHEAD)
         if any(slides.get(index) for index in upcoming):
             self._enqueue_task(self._final, self._final.reset_nodes)
-        elif slides and not min(slides) <= slide_index <= max(slides):
+        elif (
+            slides and self._is_main[slide_index] and not min(slides) <= slide_index <= max(slides)
+        ):
             self._enqueue_task(self._final, self._final.stop)
 
     @property

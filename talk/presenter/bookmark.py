@@ -1,0 +1,85 @@
+"""The position of a running talk, which is kept in the user's state directory in case of a crash.
+
+Quitting the talk removes the file. If the file can't be read or written, the talk runs without it.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+from platformdirs import user_state_path
+
+from cluster.input_limits import read_file
+from cluster.runtime import clock
+from cluster.undecodable import UNDECODABLE
+from talk.deck.model import Deck
+from talk.stage.app import ResumePoint, StageApp
+from talk.stage.rehearsal_format import slide_names
+from tui.dashboard.saving import overwrite_text_file
+
+AGE_MAX_S: Final = 3600
+"""Seconds after a crash for which the talk can be resumed."""
+_BYTES_MAX: Final = 65_536
+
+
+class _Position(Struct, frozen=True):
+    slide_name: str
+    elapsed_s: Annotated[int, Meta(ge=0, le=10**9)]
+    pid: Annotated[int, Meta(gt=0, lt=2**31)]
+    token: Annotated[str, Meta(pattern=r"^([a-z0-9-]{14})?$")]
+
+
+class Bookmark:
+    """The saved position in one deck."""
+
+    def __init__(self, deck: Deck) -> None:
+        self.resume_point: ResumePoint | None = None
+        """The point at which the previous talk was interrupted, if it was."""
+        self.token = ""
+        """The presenter view's token. Reusing it after a crash lets open views reconnect."""
+        self._path: Path | None = None
+        self._saved: tuple[int, int] | None = None
+        name = sha256(os.fsencode(os.path.realpath(deck.path))).hexdigest()[:16]
+        # A user without a home directory causes RuntimeError, and a deleted slide ValueError.
+        with suppress(OSError, RuntimeError, ValueError, *UNDECODABLE):
+            self._path = user_state_path("masterless") / "talks" / f"{name}.json"
+            position = msgspec.json.decode(read_file(self._path, _BYTES_MAX), type=_Position)
+            age_s = clock.now() / 1e6 - self._path.stat().st_mtime
+            if age_s < AGE_MAX_S and not _is_running(position.pid):
+                slide_index = slide_names(deck.slides).index(position.slide_name)
+                self.resume_point = ResumePoint(slide_index, position.elapsed_s)
+                self.token = position.token
+
+    def update(self, app: StageApp) -> None:
+        """Save the live slide and the elapsed time whenever one of them has changed."""
+        place, elapsed_s = app.performance.director.place, app.elapsed_s
+        is_undecided = app.resume_offer is not None
+        if self._path is None or place <= 0 or is_undecided or self._saved == (place, elapsed_s):
+            return
+        self._saved = (place, elapsed_s)
+        name = slide_names(app.performance.deck.slides)[place]
+        position = _Position(name, elapsed_s, os.getpid(), self.token)
+        with suppress(OSError):
+            self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._path.touch(mode=0o600)
+            overwrite_text_file(self._path, msgspec.json.encode(position).decode())
+
+    def remove(self) -> None:
+        if self._path is not None:
+            with suppress(OSError):
+                self._path.unlink()
+
+
+def _is_running(pid: int) -> bool:
+    """Return whether another process of this user has the ID `pid`."""
+    try:
+        os.kill(pid, 0)
+    except OSError:
+        return False
+    return pid != os.getpid()

@@ -1,0 +1,178 @@
+"""Moves between slides without disturbing the slide that is running.
+
+One slide is live: the director runs its cues on the cluster. Going back only covers that slide with
+the last picture of an earlier one, so no cluster is restarted and no result is discarded. Going
+forward passes through the stored pictures until it uncovers the live slide. An earlier slide
+becomes live again when the speaker restarts it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from talk.deck.model import Diagram, is_in_main_sequence
+from talk.deck.versions import has_same_demo, matching_slide_index
+from talk.pictures.slide import SCHEMATIC_LABEL, data_source_label
+from talk.stage.director import AT_FIRST_SLIDE, AT_LAST_SLIDE, DeckRunner
+from talk.stage.layout.scene import SlideScene
+from talk.stage.performance import PastSlide, RunningTalk
+
+SHOWN_EARLIER: Final = "as shown earlier"
+NOT_RUN: Final = "not run yet; press N to run it"
+
+
+class _Picture(Struct, frozen=True):
+    scene: SlideScene
+    is_complete: bool
+    """Whether the speaker had reached the slide's last step."""
+
+
+class Navigator:
+    """Applies the speaker's keys to a talk. `capture` returns the scene of the live slide."""
+
+    def __init__(self, talk: RunningTalk, capture: Callable[[], SlideScene]) -> None:
+        self._talk = talk
+        self._capture = capture
+        self._deck = talk.deck
+        self._pictures: dict[int, _Picture] = {}
+        self._way_back: set[int] = set()
+        """Indexes of the slides that the speaker has passed while going back."""
+
+    def forward(self) -> None:
+        talk, past = self._talk, self._talk.past_slide
+        if past is None:
+            if talk.director.returns_to_talk_on_key:
+                self._look_back(talk.director.main_index)
+            else:
+                with self._keeping_picture():
+                    talk.step_forward()
+        elif past.must_run_again:
+            self._open(past.director.place)
+        elif (following := past.director.next_slide) is None:
+            talk.show_notice(AT_LAST_SLIDE)
+        elif self._leads_to_live_slide(past.director):
+            self._look_back(following.number - 1)
+        else:
+            self._open(following.number - 1)
+
+    def backward(self) -> None:
+        talk = self._talk
+        displayed = talk.displayed_director
+        # During a hold, the next key press would continue the cue instead of restoring the text.
+        is_holding = any(run.state == "holding" for run in displayed.runs)
+        if talk.past_slide is None and displayed.step > 0 and not is_holding:
+            talk.step_backward()
+        elif (previous := displayed.previous_slide_index) is None:
+            talk.show_notice(AT_FIRST_SLIDE)
+        else:
+            self._way_back.add(displayed.place)
+            self._look_back(previous)
+
+    def jump(self, slide_index: int) -> None:
+        """Go to a slide. It runs only if the talk hasn't passed it, or if it answers a question."""
+        director = self._talk.director
+        slide_index = max(0, min(slide_index, len(director.deck.slides) - 1))
+        slide = director.deck.slides[slide_index]
+        is_behind = is_in_main_sequence(slide) and slide_index <= director.main_index
+        has_picture = slide_index in self._pictures or slide.is_static
+        if slide_index == director.place or (is_behind and has_picture):
+            self._look_back(slide_index)
+        else:
+            self._open(slide_index)
+
+    def restart(self) -> None:
+        """Run the displayed slide from its beginning on a new cluster."""
+        slide_index = self._talk.displayed_director.place
+        with self._keeping_picture():
+            self._talk.restart_slide(slide_index)
+
+    def toggle_recording(self) -> None:
+        """Return to the live slide, and switch between the cluster and the recording."""
+        with self._keeping_picture():
+            self._talk.try_toggle_replay()
+
+    def follow_deck_edits(self) -> None:
+        """After a reload, keep the pictures of the slides whose demonstration hasn't changed."""
+        old, new = self._deck, self._talk.deck
+        if old is new:
+            return
+        pictures, self._pictures, self._deck = self._pictures, {}, new
+        for old_index, picture in pictures.items():
+            index = matching_slide_index(old, old_index, new)
+            if has_same_demo(old.slides[old_index], new.slides[index]):
+                self._pictures[index] = picture
+        self._way_back = {matching_slide_index(old, index, new) for index in self._way_back}
+        if (past := self._talk.past_slide) is not None:
+            self._display(matching_slide_index(old, past.director.place, new))
+
+    def _leads_to_live_slide(self, past: DeckRunner) -> bool:
+        """Return whether the slide after `past` is the live slide, or a picture before it."""
+        following, live = past.next_slide, self._talk.director
+        if following is None:
+            return False
+        index = following.number - 1
+        is_known = index == live.place or index in self._pictures or index in self._way_back
+        return is_known and index <= live.main_index
+
+    def _open(self, slide_index: int) -> None:
+        with self._keeping_picture():
+            self._talk.go_to_slide(slide_index)
+
+    @contextmanager
+    def _keeping_picture(self) -> Generator[None]:
+        """Uncover the live slide, and store its picture if the block leaves that slide."""
+        director = self._talk.director
+        place, has_started = director.place, director.place >= 0 and not director.preparing
+        picture = _Picture(self._capture(), is_complete=not director.has_more_steps)
+        self._talk.past_slide = None
+        self._way_back.clear()
+        yield
+        if has_started and director.place != place:
+            self._pictures[place] = picture
+
+    def _look_back(self, slide_index: int) -> None:
+        self._talk.show_notice("")
+        self._display(slide_index)
+
+    def _display(self, slide_index: int) -> None:
+        talk = self._talk
+        if slide_index == talk.director.place:
+            talk.past_slide = None
+            return
+        director = talk.director.preview(slide_index)
+        picture = self._pictures.get(slide_index) or self._picture_without_demo(director)
+        scene, following = picture.scene, director.next_slide
+        director.live, director.caption = scene.live, scene.caption
+        if not picture.is_complete:
+            director.step = min(scene.step, director.step)
+        notice = ""
+        if director.slide.cues or not all(map(_is_drawing, director.slide.diagrams)):
+            notice = SHOWN_EARLIER if slide_index in self._pictures else NOT_RUN
+        scene = replace(
+            scene,
+            slide=director.slide,
+            step=director.step,
+            total=director.last_main_slide_number,
+            part=director.section_number,
+            next_title=following.title if following is not None else "",
+            notice=notice,
+        )
+        must_run_again = not picture.is_complete and not self._leads_to_live_slide(director)
+        talk.past_slide = PastSlide(director, scene, must_run_again)
+
+    def _picture_without_demo(self, director: DeckRunner) -> _Picture:
+        """Return the text of a slide that hasn't run, and its diagram if that needs no cluster."""
+        slide, live = director.slide, self._capture()
+        scene = SlideScene(slide, slide.steps, live.total, live.scene, parts=live.parts)
+        if director.live is not None and _is_drawing(director.live):
+            scene = replace(scene, live=director.live, label=data_source_label(director.live, ""))
+        return _Picture(scene, is_complete=not slide.cues)
+
+
+def _is_drawing(diagram: Diagram) -> bool:
+    return data_source_label(diagram, "") in ("", SCHEMATIC_LABEL)

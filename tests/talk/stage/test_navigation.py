@@ -1,0 +1,152 @@
+"""Tests of going back during a talk, and of resuming a talk after a crash."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from cluster.config import MS
+from talk.presenter.bookmark import Bookmark
+from talk.presenter.follower import TalkTimingTracker
+from talk.presenter.state import build_presenter_snapshot
+from talk.presenter.timing import build_deck_outline
+from talk.rehearsal import UNKNOWN
+from talk.stage.app import ResumePoint, StageApp, StageOptions
+from talk.stage.navigation import NOT_RUN
+from talk.stage.performance import RunningTalk
+from talk.stage.simulated import SimulatedBackend
+from tests.talk.small_decks import read
+
+DEMO = """
+===
+```live
+nodes
+```
+```cue
+start nodes=2 answers=1 fresh
+on key
+kill n2
+```
+```claim
+one is left: running = 1 at end
+```
+<!-- end_slide -->
+"""
+TEXT = f"Title\n<!-- end_slide -->\nTwo{DEMO}Three{DEMO}Four{DEMO}<!-- talk: {{question: 1}} -->\nWhy{DEMO}"
+
+
+class Speaker:
+    def __init__(self) -> None:
+        self.now_s = 1000.0
+        self.talk = RunningTalk(read(TEXT), SimulatedBackend(1))
+        self.bookmark = Bookmark(self.talk.deck)
+        options = StageOptions(resume_point=self.bookmark.resume_point)
+        self.app = StageApp(self.talk, options, {}, lambda: self.now_s)
+        self.app.on_tick.append(lambda: self.bookmark.update(self.app))
+        self.talk.go_to_slide(0)
+
+    async def press(self, keys: str) -> int:
+        """Press the keys, and return the number of the displayed slide."""
+        for key in keys.split():
+            self.app.action_press(key)
+            await self.talk.wait_until_idle()
+            await self.talk.backend.pass_time(300 * MS)
+            self.app.tick()
+        return self.app.slide_scene().slide.number
+
+
+@pytest.fixture(name="speaker")
+async def _speaker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Speaker]:
+    monkeypatch.setattr("talk.presenter.bookmark.user_state_path", lambda _name: tmp_path)
+    speaker = Speaker()
+    yield speaker
+    await speaker.talk.stop()
+
+
+@pytest.mark.parametrize(
+    "keys", ["backward", "2 forward", "first space", "backward " * 4 + "space"]
+)
+async def test_going_back_shows_the_last_picture_and_keeps_the_cluster(
+    speaker: Speaker, keys: str
+) -> None:
+    await speaker.press("space space")
+    last = speaker.app.slide_scene()
+    assert await speaker.press("space space") == 3
+    before = (speaker.talk.renewed, speaker.talk.director.visit, speaker.talk.claim_results)
+    assert await speaker.press(keys) == 2
+    assert speaker.app.slide_scene().scene.view is last.scene.view
+    assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
+    assert await speaker.press("space") == 3
+    assert (speaker.talk.renewed, speaker.talk.director.visit, speaker.talk.claim_results) == before
+
+
+async def test_presenter_view_follows_the_displayed_slide(speaker: Speaker) -> None:
+    await speaker.press("space space space backward")
+    outline = build_deck_outline(speaker.talk.deck, UNKNOWN)
+    view = build_presenter_snapshot(
+        speaker.talk, TalkTimingTracker(5), speaker.app, outline, UNKNOWN, 0
+    )
+    assert (view.number, [claim.state for claim in view.claims]) == (2, ["held"])
+
+
+async def test_slide_that_never_ran_waits_for_a_restart(speaker: Speaker) -> None:
+    assert await speaker.press("4 forward backward backward space") == 3
+    scene = speaker.app.slide_scene()
+    assert (scene.notice, scene.live, speaker.talk.renewed) == (NOT_RUN, None, 1)
+    assert await speaker.press("again") == 3
+    assert (speaker.talk.past_slide, speaker.talk.renewed) == (None, 2)
+
+
+@pytest.mark.parametrize("way_back", ["backward", "space space"])
+@pytest.mark.parametrize(("keys", "following"), [("space", 2), ("space space", 3)])
+async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
+    speaker: Speaker, keys: str, way_back: str, following: int
+) -> None:
+    assert await speaker.press(f"{keys} ask 1 forward {way_back}") == 2
+    assert speaker.talk.renewed == 2
+    assert await speaker.press("space") == following
+    assert speaker.talk.past_slide is None
+
+
+async def test_edited_deck_keeps_the_displayed_picture(speaker: Speaker) -> None:
+    await speaker.press("space space space backward")
+    speaker.talk.replace_deck(read(f"New\n<!-- end_slide -->\n{TEXT}"), 3)
+    assert await speaker.press("close") == 3
+    assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "slide", "elapsed_s"), [("resume", 3, 75), ("space resume", 2, 0)]
+)
+async def test_talk_offers_to_resume_after_a_crash(
+    speaker: Speaker, keys: str, slide: int, elapsed_s: int
+) -> None:
+    await speaker.press("space space")
+    speaker.now_s += 75
+    await speaker.press("space")
+    second = Speaker()
+    await second.press("close")
+    assert "1:15" in second.app.slide_scene().notice
+    assert (await second.press(keys), second.app.elapsed_s) == (slide, elapsed_s)
+    assert not second.app.slide_scene().notice
+    await second.talk.stop()
+
+
+async def test_only_a_recent_and_intact_bookmark_of_an_ended_talk_is_offered(
+    speaker: Speaker, tmp_path: Path
+) -> None:
+    deck = speaker.talk.deck
+    await speaker.press("space")
+    (path,) = (tmp_path / "talks").iterdir()
+    assert path.stat().st_mode & 0o077 == 0, "the file contains the presenter's token"
+    assert Bookmark(deck).resume_point == ResumePoint(1, 0)
+    os.utime(path, (0, 0))
+    assert Bookmark(deck).resume_point is None
+    text = path.read_text()
+    still_running = text.replace(str(os.getpid()), str(os.getppid()))
+    for unusable in (text[:-2], text.replace("Two", "Deleted"), still_running):
+        path.write_text(unusable)
+        assert Bookmark(deck).resume_point is None
