@@ -10,9 +10,11 @@ import asyncio
 import errno
 import os
 import socket
+from contextlib import suppress
 from ssl import SSLContext
 from typing import Any, Final
 
+from cluster.client.connection_log import current_connection_log
 from cluster.client.routing import cancel_connect, current_route
 
 NEXT_ADDRESS_S: Final = 1.0
@@ -25,14 +27,21 @@ async def open_socket(host: str, port: int) -> socket.socket:
     An IPv6 address can be in brackets. Raises OSError, or UnicodeError for an invalid host name.
     """
     host, route = host.strip("[]"), current_route()
+    log = current_connection_log()
+    log.accepted = False
     if route is None:
-        return await open_direct_socket(host, port)
-    attempt = route.connect(host, port)
-    try:
-        return await asyncio.wrap_future(attempt)
-    except asyncio.CancelledError:
-        cancel_connect(attempt)
-        raise
+        sock = await open_direct_socket(host, port)
+        with suppress(OSError):  # The node might have reset the connection already.
+            log.ip = sock.getpeername()[0]
+    else:
+        attempt = route.connect(host, port)
+        try:
+            sock = await asyncio.wrap_future(attempt)
+        except asyncio.CancelledError:
+            cancel_connect(attempt)
+            raise
+    log.accepted = True
+    return sock
 
 
 async def open_streams(

@@ -28,6 +28,10 @@ class Route(Protocol):
         """
         ...
 
+    def canonical_host(self, host: str) -> str:
+        """Return the IP address of a host if the route knows it, and otherwise the host."""
+        ...
+
 
 _context_route: Final[ContextVar[Route | None]] = ContextVar("route", default=None)
 _process_routes: Final[list[Route]] = []
@@ -36,6 +40,12 @@ _process_routes: Final[list[Route]] = []
 def current_route() -> Route | None:
     """Return the route that new connections take, or None if they are direct."""
     return _context_route.get() or (_process_routes[-1] if _process_routes else None)
+
+
+def canonical_host(host: str) -> str:
+    """Return the same value for all names that the current route knows to be one host."""
+    route = current_route()
+    return host if route is None else route.canonical_host(host)
 
 
 @contextmanager

@@ -5,8 +5,49 @@ from __future__ import annotations
 import errno
 import os
 import ssl
+import time
+from typing import Any
 
+from cluster.client.connection_log import ConnectionLog, current_connection_log
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file
+
+
+class _LoggingSslObject(ssl.SSLObject):
+    """Records the expiry of the server's certificate, even if the handshake fails."""
+
+    _log: ConnectionLog | None = None
+    _sslobj: Any
+    """The only access to the certificate chain before Python 3.13."""
+
+    def do_handshake(self) -> None:
+        self._log = self._log or current_connection_log()
+        try:
+            super().do_handshake()
+        except ssl.SSLError:
+            self._record_expiry(self._log, is_verified=False)
+            raise
+        self._record_expiry(self._log, is_verified=self.context.verify_mode != ssl.CERT_NONE)
+
+    def _record_expiry(self, log: ConnectionLog, *, is_verified: bool) -> None:
+        if is_verified:
+            chain = self._sslobj.get_verified_chain()
+        else:  # A server can send expired CA certificates that no client needs.
+            chain = (self._sslobj.get_unverified_chain() or [])[:1]
+        try:
+            expires_s = min(ssl.cert_time_to_seconds(c.get_info()["notAfter"]) for c in chain or ())
+        except (ValueError, ssl.SSLError):  # No certificate has arrived, or it is malformed.
+            return
+        log.certificate_expires_s = expires_s
+        log.certificate_expired = expires_s < time.time()  # noqa: TID251 (OpenSSL uses this clock.)
+
+
+def certificate_reading_context() -> ssl.SSLContext:
+    """Return a context that accepts any certificate. Use it only for a handshake without data."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.sslobject_class = _LoggingSslObject
+    return context
 
 
 def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
@@ -28,6 +69,7 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     # Python 3.13 and later set this flag. It rejects a CA without the key usage extension, which
     # `openssl req -x509` omits by default, and which curl, redis-cli and etcdctl don't require.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.sslobject_class = _LoggingSslObject
     if cert_file:
         _load_client_certificate(context, cert_file, key_file)
     return context

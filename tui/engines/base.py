@@ -12,6 +12,7 @@ from typing import Generic
 
 from msgspec.structs import replace
 
+from cluster.client.connection_log import log_connections
 from cluster.runtime import clock
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, NodeId
@@ -105,7 +106,11 @@ class PollingAdapter(ABC, Generic[Reply]):
         """Convert an exception to a `PollError`. The exception is either one that `fetch` raised or
         a TimeoutError from the poller.
         """
-        return classify_connection_error(endpoint.address, error, self.terms)
+        connected = endpoint.connection_log.accepted is not False
+        with log_connections(endpoint.connection_log):
+            return classify_connection_error(
+                endpoint.address, error, self.terms, connected=connected
+            )
 
     def name_of(self, endpoint: Endpoint[Reply]) -> NodeId:
         """Return the name that `describe` uses for a node. If the name is unknown, return the

@@ -7,6 +7,8 @@ import os
 import ssl
 from typing import Final, Literal, NamedTuple
 
+from cluster.client.connection_log import current_connection_log
+
 PollErrorKind = Literal[
     "refused", "timeout", "closed", "unreachable", "auth", "tls", "wrong-protocol", "other-cluster",
     "not-ready", "would-harm", "bad-option", "other",
@@ -34,6 +36,8 @@ UNRESPONSIVE: Final = "accepts connections but does not respond"
 """Describes a node whose failure has the kind `timeout`. It follows the node's name or address."""
 _NAME_MISMATCHES: Final = (62, 64)
 """OpenSSL's codes for a certificate that lacks the host name or the IP address."""
+_OUT_OF_DATE: Final = (9, 10)
+"""OpenSSL's codes for a certificate that is not yet valid or has expired."""
 
 
 class PollError(Exception):
@@ -89,6 +93,26 @@ def describe_os_error(error: OSError | UnicodeError) -> str:
     return error.strerror or str(error)
 
 
+def untrusted_certificate_advice(error: ssl.SSLCertVerificationError) -> str:
+    """Return the next step for a server certificate that failed verification."""
+    code = getattr(error, "verify_code", 0)
+    if code in _NAME_MISMATCHES:
+        return "use a name that the certificate contains"
+    if code in _OUT_OF_DATE:
+        return "renew the certificate or its CA, or correct this machine's clock"
+    return "specify the CA that signed it with ?cacert=FILE"
+
+
+def closed_connection_causes(terms: ErrorMessageTerms, limit: str = "connection limit") -> str:
+    """Return a clause with the reasons why a node closes a new connection without a reply."""
+    causes = ["be down behind a proxy or forwarded port", f"have reached its {limit}"]
+    if terms.tls:  # With TLS 1.3, a reset can arrive before the alert that gives the reason.
+        causes += ["require a client certificate", f"not use TLS ({terms.scheme}://)"]
+    elif terms.tls is not None:
+        causes.append(f"require TLS ({terms.scheme}s://)")
+    return f"it might {', '.join(causes[:-1])}, or {causes[-1]}"
+
+
 def classify_connection_error(
     address: str, error: Exception, terms: ErrorMessageTerms, *, connected: bool = True
 ) -> PollError:
@@ -98,22 +122,26 @@ def classify_connection_error(
     """
     no_server = f"no {terms.server} responds at {address}"
     if isinstance(error, TimeoutError):
-        if connected:
-            return PollError("timeout", f"{address} {UNRESPONSIVE}")
-        # A server without TLS can leave the handshake unanswered.
-        hint = f"; if it doesn't use TLS, use {terms.scheme}://" if terms.tls else ""
-        return PollError("unreachable", f"{no_server} (connection timed out){hint}")
+        if not connected:
+            return PollError("unreachable", f"{no_server} (connection timed out)")
+        hint = ""
+        if terms.tls and current_connection_log().certificate_expires_s is None:
+            # A server without TLS can leave the handshake unanswered too.
+            hint = f" (if it doesn't use TLS, use {terms.scheme}://)"
+        return PollError("timeout", f"{address} {UNRESPONSIVE}{hint}")
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = getattr(error, "verify_message", "") or "verification failed"
         detail = f"the TLS certificate of {address} is not trusted ({reason})"
-        if getattr(error, "verify_code", 0) in _NAME_MISMATCHES:
-            return PollError("tls", f"{detail}; use a name that the certificate contains")
-        return PollError("tls", f"{detail}; specify the CA that signed it with ?cacert=FILE")
+        return PollError("tls", f"{detail}; {untrusted_certificate_advice(error)}")
     if isinstance(error, ssl.SSLError):
         advice = f"use {terms.scheme}://, or specify ?cert=FILE&key=FILE"
         return PollError("tls", f"the TLS handshake with {address} failed; {advice}")
     if isinstance(error, UnicodeError):
         return PollError("unreachable", f"{no_server} ({describe_os_error(error)})")
+    is_reset = isinstance(error, OSError) and classify_errno(error.errno or 0) == "closed"
+    if is_reset or isinstance(error, ConnectionResetError):
+        causes = closed_connection_causes(terms)
+        return PollError("closed", f"{address} closed the connection; {causes}")
     if isinstance(error, OSError) and error.errno:
         return PollError(classify_errno(error.errno), f"{no_server} ({describe_os_error(error)})")
     hint = f"; if it requires TLS, use {terms.scheme}s://" if terms.tls is False else ""

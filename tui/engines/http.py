@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.json import decode
 
+from cluster.client.connection_log import current_connection_log
 from cluster.values.members import Address
 from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 
@@ -206,7 +207,9 @@ def classify_http_error(address: Address, error: Exception, terms: ErrorMessageT
     import aiohttp
 
     if isinstance(error, aiohttp.ConnectionTimeoutError):
-        return classify_connection_error(address, error, terms, connected=False)
+        # This timeout includes the TLS handshake, which a paused node leaves unanswered.
+        connected = bool(current_connection_log().accepted)
+        return classify_connection_error(address, error, terms, connected=connected)
     cause: Exception = error
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         cause = error.certificate_error
@@ -216,4 +219,6 @@ def classify_http_error(address: Address, error: Exception, terms: ErrorMessageT
         cause = error.os_error
     elif isinstance(error.__cause__, ssl.SSLError):
         cause = error.__cause__
+    elif isinstance(error, aiohttp.ServerDisconnectedError):
+        cause = ConnectionResetError()
     return classify_connection_error(address, cause, terms)

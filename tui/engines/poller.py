@@ -26,6 +26,8 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
+from cluster.client.connection_log import ConnectionLog, log_connections
+from cluster.client.routing import canonical_host
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from tui.engines.errors import PollError
@@ -132,6 +134,7 @@ class Endpoint(Generic[Reply]):
         """Number of consecutive failed requests."""
         self.connected = False
         """Whether the node has ever accepted a connection. Only some clients report this."""
+        self.connection_log = ConnectionLog()
         self.report_change = on_change
         """A function that starts fast polling at once. A client calls it when its idle connection
         closes, or when the node pushes an event.
@@ -370,7 +373,8 @@ class Poller(Generic[Reply]):
                 async with asyncio.timeout(
                     schedule.first_timeout_s if endpoint.reply is None else timeout_s
                 ) as endpoint._timeout:
-                    reply = await client.fetch()
+                    with log_connections(endpoint.connection_log):
+                        reply = await client.fetch()
             except Exception as error:
                 endpoint._timeout = None
                 if not isinstance(error, SlowQueryError):
@@ -444,6 +448,7 @@ class Poller(Generic[Reply]):
         """Add an endpoint for each newly discovered member, and remove the endpoints of failed
         nodes that no peer lists any longer.
         """
+        self._identify_silent_seeds()
         by_address = {address: e for e in self.endpoints for address in e.addresses}
         ids = {e.id for e in self.endpoints}
         working = [e for e in self.endpoints if e.error is None and e.reply is not None]
@@ -474,6 +479,22 @@ class Poller(Generic[Reply]):
                 e for e in self.endpoints if e.error is not None and _has_left_or_moved(e, listed)
             )
             self._announced = {id_: seen for id_, seen in self._announced.items() if id_ in listed}
+
+    def _identify_silent_seeds(self) -> None:
+        """Match the listed nodes that have never responded to the members that announce another
+        name of the same host, such as the IP address of a pod.
+        """
+        unknown = {_canonical(e.address): e for e in self.endpoints if e.listed and not e.id}
+        if not unknown:
+            return
+        member_at: dict[Address, str] = {}
+        for source in self.endpoints:
+            if source.error is None and source.reply is not None:
+                for peer in self._plugin.peers(source.reply):
+                    member_at |= dict.fromkeys(peer.addresses, peer.id)
+        for address, member_id in member_at.items():
+            if endpoint := unknown.get(_canonical(address)):
+                endpoint.id = member_id
 
     def intended_and_reached_endpoints(
         self,
@@ -527,6 +548,11 @@ class Poller(Generic[Reply]):
 
 def _now_s() -> float:
     return asyncio.get_running_loop().time()
+
+
+def _canonical(address: Address) -> tuple[str, str]:
+    host, _, port = address.rpartition(":")
+    return canonical_host(host.strip("[]")), port
 
 
 def _has_left_or_moved(

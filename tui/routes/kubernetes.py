@@ -73,6 +73,12 @@ class KubernetesTunnel(Tunnel):
         """Return the pod that has this IP address or DNS name."""
         return find_pod(self.pods, host, self.selection.namespace)
 
+    def canonical_host(self, host: str) -> str:
+        pod = self.pod_at(host)
+        if pod is None:
+            return host
+        return pod.ips[0] if pod.ips else pod.name
+
     @property
     def is_stable(self) -> bool:
         return super().is_stable and not self._starting

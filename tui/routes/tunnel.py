@@ -114,6 +114,10 @@ class Tunnel:
         """Start to check the route. The result is in `failure` when the future is done."""
         return self._submit(self._check_health())
 
+    def canonical_host(self, host: str) -> str:
+        """Return the IP address of a host if the route knows it, and otherwise the host."""
+        return host
+
     @property
     def is_stable(self) -> bool:
         """Whether the route has worked for long enough that a failed connection is due to its node."""

@@ -111,20 +111,10 @@ class Connection:
             reader, self._writer = await open_streams(host, int(port))
         self.accepted = True
         if access.tls is not None:
-            try:
-                await self._writer.start_tls(access.tls, server_hostname=host)
-            except ConnectionResetError:
-                raise ssl.SSLError from None
+            await self._writer.start_tls(access.tls, server_hostname=host)
         self._receiver = asyncio.create_task(self._receive_loop(reader))
         startup = protocol.StartupMessage("3.0.0", {"DRIVER_NAME": "masterless"})
-        try:
-            response = await self._request(startup)
-        except ConnectionError:
-            if access.tls is None:
-                step = "if it requires TLS, use cassandras://"
-                raise PollError("closed", f"{self.address} closed the connection; {step}") from None
-            # In TLS 1.3, the client finishes its handshake before the node checks its certificate.
-            raise ssl.SSLError from None
+        response = await self._request(startup)
         if isinstance(response, protocol.AuthenticateMessage):
             await self._log_in(access)
         await self._request(protocol.RegisterMessage(EVENTS))

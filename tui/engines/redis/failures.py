@@ -7,7 +7,15 @@ from typing import Final, Literal
 
 from cluster.input_limits import InputLimitError
 from cluster.values.members import Address
-from tui.engines.errors import PollError, PollErrorKind, classify_errno, describe_os_error
+from tui.engines.errors import (
+    ErrorMessageTerms,
+    PollError,
+    PollErrorKind,
+    classify_errno,
+    closed_connection_causes,
+    describe_os_error,
+    untrusted_certificate_advice,
+)
 from tui.engines.redis.connection import ErrorReply
 from tui.engines.redis.replies import InfoFields, int_or_zero
 from tui.engines.redis.slots import Outage, format_host_port
@@ -194,21 +202,19 @@ def classify_error(
     if isinstance(error, ssl.SSLError):
         return _classify_tls_error(address, error)
     if isinstance(error, TimeoutError):
-        hint = "; if it doesn't use TLS, use redis://" if tls and not has_responded else ""
-        summary = f"{NO_SERVER} {address} (timed out{hint})"
-        return RedisError(summary, "timeout" if connected else "unreachable", "no-response")
+        summary = f"{NO_SERVER} {address} (timed out)"
+        if not connected:
+            return RedisError(summary, "unreachable", "no-response")
+        other = "not use TLS (redis://)" if tls else "not be a Redis server"
+        hint = "" if has_responded else f"; it might be paused, hung or overloaded, or {other}"
+        return RedisError(summary, "timeout", "no-response", hint)
     if isinstance(error, ConnectionResetError | ConnectionAbortedError | BrokenPipeError):
+        terms = ErrorMessageTerms("Redis server", "redis", tls)
+        causes = f"; {closed_connection_causes(terms, 'client limit (maxclients)')}"
         if tls and not connected:  # A full server drops the connection without an error message.
-            hint = (
-                "; it might have reached its client limit (maxclients), so specify another node too, "
-                "or its log might show a TLS error"
-            )
             summary = f"{address} closed the connection during the TLS handshake"
-            return RedisError(summary, "closed", "closed-in-handshake", hint)
-        hint = "; if it requires TLS, use rediss://"
-        if tls:  # With TLS 1.3, a reset can arrive before the alert that gives the reason.
-            hint = f"; it might require a valid client certificate ({_CERTIFICATE_OPTIONS})"
-        hint = "" if has_responded else hint
+            return RedisError(summary, "closed", "closed-in-handshake", causes)
+        hint = "" if has_responded else causes
         return RedisError(f"{address} closed the connection", "closed", "closed", hint)
     if isinstance(error, OSError | UnicodeError):
         kind = classify_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"
@@ -227,7 +233,7 @@ def _classify_tls_error(address: Address, error: ssl.SSLError) -> RedisError:
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = getattr(error, "verify_message", "") or "verification failed"
         summary = f"the TLS certificate of {address} is not trusted ({reason})"
-        return RedisError(summary, "tls", "certificate", "; specify its CA with ?ssl_ca_certs=FILE")
+        return RedisError(summary, "tls", "certificate", f"; {untrusted_certificate_advice(error)}")
     reason = getattr(error, "reason", None) or ""
     if reason.endswith("ALERT_CERTIFICATE_REQUIRED"):
         summary = f"{address} requires a client certificate"

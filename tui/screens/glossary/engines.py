@@ -43,7 +43,7 @@ ENTRIES: Final = (
     E(("estimated down",), "Peers that seem to be down, although the node hasn't reported its own verdict."),
     E(("run queue",), "Erlang processes that are ready to run and wait for a scheduler."),
     E(("processes",), "Erlang processes on this node. Each is lightweight and isolated, and has its own mailbox."),
-    E(("longest queue", "queues asked"), "The longest mailbox among the registered processes."),
+    E(("longest mailbox", "longest queue", "queues asked"), "The longest mailbox among the registered processes."),
     E(("process",), "The registered name of the Erlang process, or else its initial function.", screens=_INSIDE),
     E(("began with",), "The initial function of the process.", screens=_NODE),
     E(("  is in",), "The function that the process is currently running or waiting in.", screens=_NODE),

@@ -49,7 +49,7 @@ def test_each_reported_value_has_a_line() -> None:
     assert dict(detail_rows(responses)) == {
         "run queue": "3",
         "processes": "1,204",
-        "longest queue": "1,700 at my_server",
+        "longest mailbox": "1,700 at my_server",
         "of its memory": "MB: ets 1.5",
         "schedulers": "2; limit of 262,144 processes",
         "ETS tables": "31: sessions 1.2 MB",

@@ -7,6 +7,7 @@ from typing import Final
 
 from tui.engines.erlang.dist.handshake import PersistentError
 from tui.engines.erlang.dist.transport import CHECK_HOSTNAME, host_of
+from tui.engines.errors import untrusted_certificate_advice
 
 _HOST_MISMATCHES: Final = (62, 64)
 """OpenSSL's verification codes for a certificate of another host name or IP address."""
@@ -40,7 +41,7 @@ def tls_handshake_error(node: str, error: ssl.SSLError) -> PersistentError:
                 cause, f"to verify only its CA, add {CHECK_HOSTNAME}=false to the address"
             )
         cause = f"the TLS certificate of {node} is not trusted ({error.verify_message})"
-        return _tls_error(cause, "specify its CA with ?cacert=FILE")
+        return _tls_error(cause, untrusted_certificate_advice(error))
     if error.reason == _CERTIFICATE_REQUIRED:
         cause = f"{node} requires a TLS client certificate"
         return _tls_error(cause, f"specify one {_SPECIFY_CERTIFICATE}")

@@ -91,8 +91,12 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
         short = f"{'it is' if one else 'they are'} paused or hung"
+        # A member that has started serves no client until it has reached its peers.
+        if poll.hung & poll.down:
+            short = f"{'it is' if one else 'they are'} paused, hung or unable to join"
+            step = f"{step} if paused; otherwise, {CHECK_PEER_URLS}"
         cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
-        due = f"{joined(names)} will respond again once resumed (kill -CONT) or restarted"
+        due = f"If paused, {joined(names)} will respond again once resumed (kill -CONT)"
         finding = Finding(
             "member-away",
             impact,
@@ -101,6 +105,8 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             outlook=due,
             next_step=step,
             short_cause=short,
+            first_step=f"resume {'it' if one else 'them'}, or read the log",
+            short_step=f"resume {'it' if one else 'them'}, or read the log",
             subcode="member-hung",
         )
         yield CandidateFinding(finding, SETTLES_US, report_at_once=True)

@@ -137,7 +137,7 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
         subcode = "away"
         sentences.insert(0, _downtimes_text(assessment, away))
     text = "; ".join(sentences)
-    impact = f"{len(away)} nodes are down" if len(away) > 1 else text
+    impact = _down_count_text(assessment, away) if len(away) > 1 else text
     short = "; ".join(
         f"{with_verb(sorted_nodes(names), 'is', 'are')} {state}"
         for state, names in by_state.items()
@@ -171,7 +171,14 @@ def _downtimes_text(assessment: Assessment, incidents: list[Incident]) -> str:
         if len(incidents) == 1:
             return f"{incident.subject} {verb} down{period}"
         items.append(f"{incident.subject}{period}")
-    return f"{len(incidents)} nodes are down: {', '.join(items)}"
+    return f"{_down_count_text(assessment, incidents)}: {', '.join(items)}"
+
+
+def _down_count_text(assessment: Assessment, incidents: list[Incident]) -> str:
+    responding = assessment.membership.observers
+    if assessment.is_external and all(incident.subject in responding for incident in incidents):
+        return f"{len(incidents)} nodes are running, but cut off from peers"
+    return f"{len(incidents)} nodes are down"
 
 
 def _rejoin_text(now: int, incident: Incident) -> str:

@@ -1,0 +1,44 @@
+"""Records what the connections to one node reveal before any request is sent.
+
+A timeout doesn't show whether the host accepted the connection, and libraries hide their sockets.
+`open_socket` and the contexts of `cluster.client.tls` therefore write to the current task's log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Final
+
+
+class ConnectionLog:
+    """The results of the latest connection to one node."""
+
+    def __init__(self) -> None:
+        self.accepted: bool | None = None
+        """Whether the host accepted the TCP connection, or None before the first attempt."""
+        self.ip = ""
+        """The IP address that accepted it, or an empty string if a route resolved the host."""
+        self.certificate_expires_s: float | None = None
+        """The end of the validity of the server's certificate, in seconds since 1970."""
+        self.certificate_expired = False
+        """Whether the certificate had already expired when the server presented it."""
+
+
+_current: Final[ContextVar[ConnectionLog | None]] = ContextVar("connection_log", default=None)
+
+
+def current_connection_log() -> ConnectionLog:
+    """Return the log of the current task, or a temporary log if the task has none."""
+    return _current.get() or ConnectionLog()
+
+
+@contextmanager
+def log_connections(log: ConnectionLog) -> Generator[None]:
+    """Record the connections that the block opens in `log`."""
+    token = _current.set(log)
+    try:
+        yield
+    finally:
+        _current.reset(token)

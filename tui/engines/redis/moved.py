@@ -1,0 +1,62 @@
+"""Diagnoses Redis nodes that have restarted at new addresses.
+
+A single node that has moved contacts its peers, which then update its address. If the peers have
+moved too, no node finds another until an operator runs `CLUSTER MEET`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from tui.engines.addresses import format_address
+from tui.engines.moved import MovedMember, describe_moves, reached_ip
+from tui.engines.redis.client import RedisServer
+from tui.engines.redis.reachability import RedisEndpoint
+
+_LOST_CONTACT: Final = ("masters-isolated", "no-majority", "minority-master", "check-bus")
+"""The endings of the subcodes for running nodes that don't hear from each other."""
+
+
+def explain_moved_nodes(
+    findings: tuple[Finding, ...],
+    endpoints: Mapping[NodeId, RedisEndpoint],
+    servers: Sequence[RedisServer],
+) -> tuple[Finding, ...]:
+    """Add the changed addresses to the first alarm that they can explain."""
+    alarm = next((each for each in findings if each.subcode.endswith(_LOST_CONTACT)), None)
+    if alarm is None or not (moved := _find_moved_nodes(endpoints, servers)):
+        return findings
+    host, _, port = moved[0].responds_at.rpartition(":")
+    meet = f"run CLUSTER MEET {host.strip('[]')} {port} on the other nodes"
+    explained = replace(
+        alarm,
+        cause=f"{alarm.cause}; {describe_moves(moved)}",
+        short_cause="addresses differ from the member list",
+        next_step=f"if the addresses have changed, {meet}; otherwise, {alarm.next_step}",
+        first_step=meet,
+        short_step="run CLUSTER MEET",
+    )
+    return tuple(explained if each is alarm else each for each in findings)
+
+
+def _find_moved_nodes(
+    endpoints: Mapping[NodeId, RedisEndpoint], servers: Sequence[RedisServer]
+) -> list[MovedMember]:
+    lines = (line for server in servers for line in server.lines)
+    lost = {line.id: line for line in lines if line.state is not MemberState.ALIVE}
+    moved: list[MovedMember] = []
+    for name, endpoint in endpoints.items():
+        line = lost.get(endpoint.id)
+        if line is None or endpoint.reply is None or endpoint.error is not None:
+            continue
+        if ip := reached_ip(endpoint, line.ip):
+            listed_at = format_address(line.ip, line.port)
+            responds_at = format_address(ip, endpoint.address.rpartition(":")[2])
+            if responds_at != listed_at:
+                moved.append(MovedMember(name, listed_at, responds_at))
+    return sorted(moved)
