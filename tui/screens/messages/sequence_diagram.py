@@ -17,6 +17,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.values.members import NodeId
 from tui.draw.frame import CellStyle, Frame, intern_style, style_by_id
 from tui.draw.panel import Box, OmittedCount, first_fitting, paint_badge
@@ -245,6 +247,31 @@ def _visible_row_indexes_and_heights(
     last = sum(index <= focus_row for index in row_indexes)
     first = max(0, min(last - max_height, len(row_indexes) - max_height))
     return [(index, 1) for index in row_indexes[first : first + max_height]]
+
+
+def paint_large_row(
+    frame: Frame,
+    area: Box,
+    row: SequenceRow,
+    columns: dict[NodeId, int],
+    y: int,
+    *,
+    ascii_only: bool,
+) -> None:
+    """Draw one row for a projector. An arrow has a heavy shaft, and a badge as its label."""
+    start, end = columns[row.source], columns[row.target]
+    if start == end:
+        _paint_lifeline_note(frame, area, row, start, y, dimmed=False)
+        return
+    bare = replace(row, labels=("",), role="bad" if row.lost else row.role)
+    style = DiagramStyle(ascii=ascii_only)
+    _paint_arrow(frame, area, bare, columns, y, label_above=False, dimmed=False, style=style)
+    length = abs(end - start) - 2
+    left = start + 1 if end > start else end + 2
+    if not ascii_only:
+        frame.text(left, y, ("━" if row.shape == "request" else "╍") * length, bare.role)
+    if label := first_fitting(row.labels, length - 2):
+        paint_badge(frame, left + (length - len(label) - 2) // 2, y, label, bare.role)
 
 
 def _paint_arrow(

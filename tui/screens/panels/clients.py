@@ -73,7 +73,7 @@ def clients_panel_height(scene: Scene) -> int:
 
 
 def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    clients, audit = scene.view.clients, _displayed_audit(scene.view)
+    clients, audit = scene.view.clients, displayed_audit(scene.view)
     began, span_us = _time_range(scene.view, audit)
     status, role = _status(scene, audit)
     subtitle = "write attempts by node"
@@ -94,17 +94,17 @@ def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
     axis = TimeAxis(plot.x, plot.width - sum(columns.values()), began, span_us)
     if axis.width < _LABEL_WIDTH:
         return
-    paint_fault_markers(frame, axis, header.y, _fault_markers(scene.view, began), scene.glyphs)
+    paint_fault_markers(frame, axis, header.y, fault_markers(scene.view, began), scene.glyphs)
     _paint_figures(frame, header, columns, {heading: (heading, "muted") for heading in columns})
     row_height = min(3, body.height // len(rows))
     for row in rows:
         lane, body = body.split_top(row_height)
         frame.text(lane.x, lane.bottom - 1, row.label, "title", bold=True)
-        _strip(row, axis).paint(frame, lane.y, row_height, scene.glyphs)
+        outcome_strip(row.lanes, row.spans, axis).paint(frame, lane.y, row_height, scene.glyphs)
         _paint_figures(frame, lane, columns, _figures(row, audit))
 
 
-def _displayed_audit(view: ClusterView) -> WritesAudited:
+def displayed_audit(view: ClusterView) -> WritesAudited:
     """Return the latest audit. A write that hinted handoff might still deliver isn't lost yet."""
     audit = view.clients.audit or WritesAudited(0)
     if audit.sampled and audit.lost and write_audit_ran_before_recovery(view):
@@ -117,7 +117,7 @@ def _time_range(view: ClusterView, audit: WritesAudited) -> tuple[int, int]:
     """Return the start and the length of the time axis."""
     end = view.clients.counted_at
     began = end - SPAN_US
-    if faults := _fault_markers(view, end - FAULTS_SPAN_US):
+    if faults := fault_markers(view, end - FAULTS_SPAN_US):
         began = min(began, faults[0].at - 5 * SECOND)
     for span in audit.spans:
         if span.last_at > end - SPAN_MAX_US:
@@ -157,7 +157,7 @@ def _legend(scene: Scene, audit: WritesAudited, span_us: int, width: int) -> lis
     return [*outcome_legend(labels, scene.glyphs), [(axis_note, "faint")]]
 
 
-def _fault_markers(view: ClusterView, since: int) -> list[FaultMarker]:
+def fault_markers(view: ClusterView, since: int) -> list[FaultMarker]:
     markers: list[FaultMarker] = []
     for mark in view.marks:
         if mark.kind in ("fault", "heal") and mark.at >= since:
@@ -190,15 +190,15 @@ def _rows(view: ClusterView, audit: WritesAudited, rows_max: int) -> list[_Row]:
     return rows
 
 
-def _strip(row: _Row, axis: TimeAxis) -> OutcomeStrip:
+def outcome_strip(lanes: list[ClientLane], spans: list[WriteSpan], axis: TimeAxis) -> OutcomeStrip:
     strip = OutcomeStrip(axis)
-    for lane in row.lanes:
+    for lane in lanes:
         for period in lane.periods:
             attempted = max(1, period.acknowledged + period.failed)
             strip.add_requests(
                 period.began, period.ended, attempted=attempted, succeeded=period.acknowledged
             )
-    for span in row.spans:
+    for span in spans:
         strip.mark_writes(span.first_at, span.last_at, span.state)
     return strip
 
