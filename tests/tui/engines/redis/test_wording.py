@@ -26,7 +26,7 @@ GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), outages, losses
 NOBODY = "no Redis server responds at h:1"
 ERRORS = [
     (ConnectionRefusedError(111, ""), f"{NOBODY} (Connection refused)"),
-    (TimeoutError(), f"{NOBODY} (timed out)"),
+    (TimeoutError(), f"{NOBODY} (timed out); it might be paused, hung or overloaded, or not be a Redis server"),
     (UnicodeError(), f"{NOBODY} (invalid host name)"),
     (ValueError(), "h:1 responded, but not with the Redis protocol"),
     (ConnectionResetError(104, ""), "h:1 closed the connection; it might be down behind a proxy or forwarded port, have reached its client limit (maxclients), or require TLS (rediss://)"),
