@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
 from talk.deck.lint import strip_stage_directions
-from talk.deck.model import Diagram, Slide
+from talk.deck.model import Act, Diagram, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
@@ -70,6 +70,28 @@ class Screenshot(Struct, frozen=True):
     caption: str
 
 
+class _Moment(Struct, frozen=True):
+    """The state of a slide just before a key press."""
+
+    slide_index: int
+    stage: SlideScene
+    actions: tuple[Act, ...]
+    """The actions that the slide has performed so far."""
+
+    def is_superseded_by(self, later: _Moment) -> bool:
+        """Return whether the next step shows everything that this step shows."""
+        before, after = self.stage.live, later.stage.live
+        if self.slide_index != later.slide_index or before is None or after is None:
+            return False
+        if "arrows" in before.options:  # The speaker reveals this diagram arrow by arrow.
+            return (before.kind, before.subject) == (after.kind, after.subject)
+        if before != after or self.stage.caption != later.stage.caption:
+            return False
+        if self.stage.scene.frozen or later.stage.scene.frozen:
+            return self.stage.scene.frozen and later.stage.scene.frozen
+        return not self.actions or self.actions == later.actions
+
+
 class ScreenshotCollector:
     """Takes screenshots of the slides' live diagrams.
 
@@ -93,7 +115,7 @@ class ScreenshotCollector:
         self._palette: Palette = palette
         self._zone_us = utc_offset_us
         self._seed = seed
-        self._scenes: list[tuple[int, SlideScene]] = []
+        self._moments: list[_Moment] = []
         self._clock = _TalkClock()
 
     def __call__(self, performance: RunningTalk) -> None:
@@ -102,20 +124,24 @@ class ScreenshotCollector:
             utc_offset_us=self._zone_us,
             elapsed_s=self._clock.elapsed_seconds(performance),
         )
-        self._scenes.append((performance.director.place, stage))
+        director = performance.director
+        steps = (step for run in director.runs for step in run.cue.steps[: run.at])
+        moment = _Moment(
+            director.place, stage, tuple(step for step in steps if isinstance(step, Act))
+        )
+        if self._moments and self._moments[-1].is_superseded_by(moment):
+            self._moments.pop()
+        self._moments.append(moment)
 
     def render_screenshots(self) -> list[Screenshot]:
         """Render the saved diagram states as screenshots.
 
-        Each diagram gets one screenshot per caption, showing the last state with that caption. Each
-        state paused by a `freeze` step also gets a screenshot.
+        Each diagram, caption and frozen state gets a screenshot. So does the effect of each
+        action that the speaker pauses on, such as a kill before the restart.
         """
         shots: list[Screenshot] = []
-        for _, group in groupby(
-            self._scenes,
-            lambda item: (item[0], item[1].live, item[1].caption, item[1].scene.frozen),
-        ):
-            *_, (index, stage) = group
+        for moment in self._moments:
+            index, stage = moment.slide_index, moment.stage
             if stage.live is None:
                 continue
             scenes = self._animation_scenes(_diagram_only_scene(stage))

@@ -1,11 +1,12 @@
 """Parser for HTML comments and front matter, which hold presenterm commands and `talk:` settings.
 
 A single-line comment that isn't a command is ignored with a warning, because it might be a typo.
-Other multi-line comments are ignored silently.
+In a Marp deck, such a comment is a speaker note, unless it is one of Marp's directives.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from difflib import get_close_matches
@@ -58,6 +59,14 @@ _EXAMPLE_VALUES: Final = {
 VALUELESS_COMMANDS: Final = frozenset(
     {"pause", "end_slide", "reset_layout", "jump_to_middle", "skip_slide"}
 )
+PLAIN_COMMENT: Final = "comment"
+"""The command that stands for a multi-line comment with no meaning."""
+MARP: Final = "marp"
+"""The front matter key that marks a deck as written for Marp."""
+_MARP_DIRECTIVE: Final = re.compile(
+    r"fit$|prettier-ignore|markdownlint-|_?(?:theme|style|headingDivider|lang|size|math|paginate"
+    r"|header|footer|class|color|transition|background[A-Z][a-z]+):"
+)
 Value = str | list[str]
 ErrorCollector = Callable[[], AbstractContextManager[None]]
 """A context manager factory that either propagates a deck error or records it so that parsing can
@@ -91,7 +100,12 @@ class DeckSetting(Struct, frozen=True):
 
 
 def parse_comment(
-    source: DeckSource, text: str, line: int, collect_errors: ErrorCollector = nullcontext
+    source: DeckSource,
+    text: str,
+    line: int,
+    collect_errors: ErrorCollector = nullcontext,
+    *,
+    is_marp: bool = False,
 ) -> list[DeckCommand | DeckSetting]:
     """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
@@ -109,16 +123,21 @@ def parse_comment(
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
     if content.startswith(("vim:", "//", "comment:")) or content in ("{{{", "}}}"):
         return []
+    if is_marp and content.partition(":")[0].strip() not in (*COMMANDS, *IGNORED_COMMANDS, "talk"):
+        if _MARP_DIRECTIVE.match(content):
+            source.warn(first, f"the Marp directive {quote_for_error(content)} is ignored")
+            return []
+        return [DeckCommand("speaker_note", content, first)]
     if "\n" not in content or content.startswith(("talk:", "speaker_note:")):
         return _parse_command(source, content, first, collect_errors)
-    return []
+    return [DeckCommand(PLAIN_COMMENT, content, first)]
 
 
 def parse_front_matter(
     source: DeckSource, text: str, collect_errors: ErrorCollector = nullcontext
 ) -> list[DeckSetting]:
     """Parse the settings in a deck's YAML front matter."""
-    known = (*FRONT_MATTER_KEYS, *IGNORED_FRONT_MATTER_KEYS)
+    known = (*FRONT_MATTER_KEYS, *IGNORED_FRONT_MATTER_KEYS, MARP)
     settings: list[DeckSetting] = []
     for key, value, line in _load_yaml_entries_with_lines(
         source, text, 2, "front matter", top_level=True
@@ -126,7 +145,9 @@ def parse_front_matter(
         if key not in known:
             hint = _typo_hint(source, key, known)
             source.warn(line, f"the front matter key {quote_for_error(key)} is ignored{hint}")
-        elif key in FRONT_MATTER_KEYS and not (isinstance(value, str) or _is_string_list(value)):
+        elif key in (*FRONT_MATTER_KEYS, MARP) and not (
+            isinstance(value, str) or _is_string_list(value)
+        ):
             source.warn(line, f"{key} is ignored, because it is not a single value")
         else:
             with collect_errors():

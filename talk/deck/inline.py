@@ -86,6 +86,11 @@ class InlineText:
                     self._add_node(child, style, url)
 
     def _add_image(self, alt: str, url: str) -> None:
+        if alt.split()[:1] == ["bg"]:  # Marp's syntax, in which the alt text consists of options.
+            self._source.warn(
+                self._line, "background images are not supported; this one is ignored"
+            )
+            return
         self._source.warn(self._line, "images are not supported; the slide shows the alt text")
         alt = " ".join(alt.split())
         self._add_text(f"[image: {alt}]" if alt else "[image]", "image", url)

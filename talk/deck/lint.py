@@ -52,8 +52,10 @@ diagram.
 """
 WORDS_PER_SECOND: Final = 140 / 60
 """Assumed speaking rate in words per second. A typical speaker says 130 to 150 words per minute."""
-_KEY_PRESS: Final = re.compile(r"(?:^|\s+)\[(?:Space|Enter|Esc|Tab|\w)(?::[^][]*)?\]")
+_KEY_PRESS: Final = re.compile(r"(?:^|\s+)\[(?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?\]")
 """Pattern for a key press in speaker notes, such as `[Space]` or `[Space: kill n3]`."""
+_DIRECTION: Final = re.compile(r"(?:^|(?<=[.!?\"”])\s+)\([A-Z][^()]*[.!?\"”]\)")
+"""Pattern for a stage direction: whole sentences in parentheses."""
 AGREEMENT: Final = ("views", "rings")
 
 Kind = Literal[
@@ -154,9 +156,9 @@ def speaking_times_by_step_s(slide: Slide) -> list[float]:
 
 
 def strip_stage_directions(notes: str) -> str:
-    """Remove stage directions from speaker notes: key presses and paragraphs in parentheses."""
+    """Remove stage directions from speaker notes: key presses and sentences in parentheses."""
     paragraphs = re.split(r"\n\s*\n", notes.strip())
-    spoken = (_KEY_PRESS.sub("", part) for part in paragraphs)
+    spoken = (_DIRECTION.sub("", _KEY_PRESS.sub("", part).strip()) for part in paragraphs)
     cleaned = (re.sub(r"\s*\(Space\b[^()]*\)", "", part).strip() for part in spoken)
     return "\n\n".join(part for part in cleaned if part and not re.fullmatch(r"\([^()]*\)", part))
 

@@ -87,7 +87,16 @@ def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Styled
     """Return the lines of a Markdown paragraph or heading. Each line is a sequence of (text, style)
     pairs.
     """
-    return InlineText(source, node, first_line_number(node)).lines
+    return _text_without_comments(source, node, first_line_number(node)).lines
+
+
+def _text_without_comments(source: DeckSource, node: SyntaxTreeNode, line: int) -> InlineText:
+    text = InlineText(source, node, line)
+    for comment in text.comments:
+        source.warn(
+            comment.line, "a comment in a title or a table is ignored; move it to its own line"
+        )
+    return text
 
 
 def plain_text(lines: tuple[tuple[StyledRun, ...], ...]) -> str:
@@ -98,6 +107,8 @@ def _parse_text_node(
     source: DeckSource, node: SyntaxTreeNode, kind: BlockKind, depth: int, line: int
 ) -> list[Content]:
     text = InlineText(source, node, line)
+    if not text.lines:
+        return [*text.comments]
     return [Block(kind, text.lines, depth=depth, line=line, links=text.links), *text.comments]
 
 
@@ -110,9 +121,10 @@ def _parse_html_block(source: DeckSource, html: str, line: int, depth: int) -> l
         line += comment.count("\n")
     if re.match(r"\s*<(style|script)\b", html, re.IGNORECASE):
         source.warn(line, f"HTML is not supported; {quote_for_error(html.split()[0])} is ignored")
-    elif html.strip():
-        text = _parse_text_node(source, _parse_inline(html, line), "text", depth, line)
-        content += [item for item in text if isinstance(item, RawHtml) or item.lines]
+        element = re.match(r".*?(</(style|script)>|$)", html, re.IGNORECASE | re.DOTALL)
+        html = html[element.end() :] if element else ""
+    if html.strip():
+        content += _parse_text_node(source, _parse_inline(html, line), "text", depth, line)
     return content
 
 
@@ -126,7 +138,12 @@ def _parse_list(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Co
             part for child in item.children for part in parse_content(source, child, depth + 1)
         ]
         text = Block("text", ())
-        if inner and isinstance(inner[0], Block) and item.children[0].type == "paragraph":
+        if (
+            inner
+            and isinstance(inner[0], Block)
+            and inner[0].kind == "text"
+            and item.children[0].type == "paragraph"
+        ):
             text, inner = inner[0], inner[1:]
         number = first + index if ordered else 0
         content += [
@@ -140,17 +157,26 @@ def _as_block_quote(block: Block) -> Block:
     """Convert a block to a block quote.
 
     If the block starts with an alert marker such as `[!tip]`, the marker is replaced with a label.
+    Code and tables stay as they are, because the lines of a quotation are joined and wrapped.
     """
+    if block.kind in ("code", "table"):
+        return block
     lines = block.lines
+    if lines and block.kind in ("item", "number"):
+        marker: StyledRun = (f"{block.number}. " if block.kind == "number" else "- ", "")
+        lines = ((marker, *lines[0]), *lines[1:])
     if lines and len(lines[0]) == 1 and (alert := _ALERT.fullmatch(lines[0][0][0])):
         label: StyledRun = (f"{alert[1].capitalize()}:", "strong")
         lines = ((label,), *lines[1:])
-    return Block("quote", lines, rows=block.rows, line=block.line, links=block.links)
+    return Block("quote", lines, line=block.line, links=block.links)
 
 
 def _parse_footnotes(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
     inner = [item for child in node.children for item in parse_content(source, child)]
     blocks = [item for item in inner if isinstance(item, Block)]
+    for block in blocks:
+        if block.kind == "table":
+            source.warn(block.line, "a table in a footnote is ignored")
     first, *rest = [runs for block in blocks for runs in block.lines] or [()]
     mark: tuple[StyledRun, ...] = ((footnote_mark(node), "note"), (" ", ""))
     links = tuple(url for block in blocks if block.lines for url in block.links)
@@ -162,8 +188,13 @@ def _parse_footnotes(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
 
 def _parse_table(source: DeckSource, node: SyntaxTreeNode) -> Block:
     rows = [row for part in node.children for row in part.children]
+    for row in rows:
+        if row.meta.get("cells", 0) > len(row.children):
+            message = "the cells beyond the header's columns are ignored; write \\| for a literal |"
+            source.warn(first_line_number(row), message)
     texts = [
-        [InlineText(source, cell, first_line_number(row)) for cell in row.children] for row in rows
+        [_text_without_comments(source, cell, first_line_number(row)) for cell in row.children]
+        for row in rows
     ]
     return Block(
         "table",
@@ -244,7 +275,17 @@ def parse_markdown(text: str, budget: DeckSizeLimits | None = None) -> SyntaxTre
     used.count_usage("lines", text.count("\n"))
     tokens = _create_parser(used).parse(_indent_list_comments(text))
     _check_nesting(tokens)
+    _count_table_cells(tokens, text)
     return SyntaxTreeNode(tokens)
+
+
+def _count_table_cells(tokens: list[Token], text: str) -> None:
+    """Store the number of cells in the source of each table row. The parser drops surplus cells."""
+    lines = re.split(r"\r\n?|\n", text)
+    for token, previous in zip(tokens[1:], tokens, strict=False):
+        if token.type == "tr_open" and token.map and previous.type != "thead_open":
+            row = lines[token.map[0]].lstrip("> \t").removeprefix("|").rstrip("| \t")
+            token.meta["cells"] = len(re.split(r"(?<!\\)\|", row))
 
 
 def _parse_inline(text: str, line: int) -> SyntaxTreeNode:

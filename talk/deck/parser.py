@@ -23,6 +23,7 @@ from cluster.text_files import UnknownTextError, decode_text, normalize_spaces
 from talk.deck.code_attributes import apply_attributes
 from talk.deck.comments import (
     DECK_SETTINGS,
+    MARP,
     DeckCommand,
     DeckSetting,
     parse_comment,
@@ -278,7 +279,9 @@ class _DeckParser:
     def _read_comment(self, comment: RawHtml) -> None:
         self._count_yaml_toward_limit(comment.text, comment.line)
         context = self._context
-        for item in parse_comment(context.source, *comment, context.collect_errors):
+        for item in parse_comment(
+            context.source, *comment, context.collect_errors, is_marp=self._is_marp
+        ):
             with context.collect_errors():
                 self._apply_directive(item)
 
@@ -395,12 +398,19 @@ class _DeckParser:
                 raise self._context.source.error(slide.line, str(error)) from None
 
     @property
+    def _is_marp(self) -> bool:
+        return MARP in self._front and self._front[MARP].text.lower() == "true"
+
+    @property
     def _has_title_slide(self) -> bool:
         """Whether a title slide is generated automatically.
 
-        As in presenterm, a title slide is generated if the front matter contains metadata.
+        As in presenterm, a title slide is generated if the front matter contains metadata. A Marp
+        deck has its own title slide.
         """
-        return any(key not in ("options", "theme") for key in self._front)
+        return not self._is_marp and any(
+            key not in ("options", "theme", MARP) for key in self._front
+        )
 
     def build_deck(self, path: str) -> Deck:
         source = self._context.source

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.fault_actions import InvalidFaultError, resolve_nodes
-from talk.deck.comments import DeckCommand, DeckSetting
+from talk.deck.comments import PLAIN_COMMENT, DeckCommand, DeckSetting
 from talk.deck.grammar.claim_block import parse_claim
 from talk.deck.grammar.conditions import parse_node_number, parse_room_number
 from talk.deck.grammar.cue_block import END, NODES_MAX, ROOMS_MAX, BlockContext, parse_cue
@@ -83,6 +83,7 @@ class SlideDraft:
         self._cues: list[Cue] = []
         self._claims: list[DeckClaim] = []
         self._notes: list[str] = []
+        self._plain_comments: list[tuple[DeckSource, int]] = []
         self._need: ClusterSpec | None = None
         self._settings: dict[str, DeckSetting] = {}
         self._flags: set[str] = set()
@@ -177,6 +178,8 @@ class SlideDraft:
                 self._flags.add(item.name)
             case "speaker_note":
                 self._notes += [line.rstrip() for line in value.strip().split("\n")]
+            case name if name == PLAIN_COMMENT:
+                self._plain_comments.append((self._source, item.line))
             case _:
                 pass
 
@@ -290,6 +293,12 @@ class SlideDraft:
         else:
             self._check_cue_names()
             self._check_node_and_room_names(deck_state)
+        if not self._notes:  # Other tools treat any comment as a speaker note.
+            for source, line in self._plain_comments:
+                advice = (
+                    "start it with `speaker_note: |` to make it a note, or with `//` to keep it"
+                )
+                source.warn(line, f"this comment is ignored; {advice}")
         titles = (*self._titles, "", "")
         settings = self._settings
         plan, appendix = settings.get("plan"), settings.get("appendix")

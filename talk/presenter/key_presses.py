@@ -15,7 +15,7 @@ from tui.view.text_width import clip, text_width
 KEY_ROLE: Final = "key press"
 """The role of a key press in the lines that `wrap_note` returns."""
 _KEY_PRESS: Final = re.compile(
-    r"(?<!\S)(?:\[((?:Space|Enter|Esc|Tab|\w)(?::[^][]*)?)\]|\((Space\b[^()]*)\))"
+    r"(?<!\S)(?:\[((?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?)\]|\((Space\b[^()]*)\))"
 )
 
 

@@ -85,6 +85,18 @@ def test_frozen_diagram_is_exported_as_it_was_when_it_froze() -> None:
     assert frozen.count("✕") < live.count("✕")
 
 
+def test_fault_is_exported_as_well_as_the_recovery() -> None:
+    deck = read(
+        "```live\nmatrix\n```\n```cue\nstart nodes=3 answers=1\non key\nkill n2\n"
+        "wait believing-dead n2 = all within 10s\nhold\nstart n2\n"
+        "wait believing-alive n2 = all within 10s\nhold\n```\n"
+    )
+    collector = ScreenshotCollector(100, 30)
+    asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
+    killed, recovered = (shot.frames[0] for shot in collector.render_screenshots())
+    assert killed.count("✕") > recovered.count("✕")
+
+
 FILMS = """\
 Waves
 ===

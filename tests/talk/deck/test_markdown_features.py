@@ -72,7 +72,7 @@ def test_table_keeps_styles_links_and_alignment() -> None:
         ("a <!-- ask Bo -->", 1, ["a"]),
         ("<!-- ask Bo --> a", 1, ["a"]),
         ("a\n<!-- pause: 3 -->", 2, ["a"]),
-        ("---\nmarp: true\n---\na", 2, ["a"]),
+        ("---\npaginate: true\n---\na", 2, ["a"]),
         ("---\nauthor: {name: Bo}\n---\na", 2, ["a"]),
         ("---\noptions: {command_prefix: x}\n---\na", 2, ["a"]),
         ('<span style="color: red">a</span> Vec<T>', 1, ["a Vec<T>"]),

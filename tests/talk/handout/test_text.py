@@ -54,3 +54,8 @@ def test_links_urls_and_footnote_marks_are_clickable() -> None:
 def test_notes_omit_key_presses() -> None:
     notes = strip_stage_directions("Call `f[0]`. [Space: kill n3] Wait.\n\n[Space]\n\nDone.")
     assert notes_html(notes) == "<p>Call <code>f[0]</code>. Wait.</p><p>Done.</p>"
+
+
+def test_stage_direction_inside_a_paragraph_is_removed() -> None:
+    notes = "Look. [Space] (Don't press\nagain.) It stops (Erlang too).\n\n[?] (Type a number.)"
+    assert strip_stage_directions(notes) == "Look. It stops (Erlang too)."
