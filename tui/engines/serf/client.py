@@ -16,8 +16,16 @@ from msgspec.structs import replace
 from cluster.client.connections import open_streams, resolve_host
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
-from tui.engines.errors import UNRESPONSIVE, PollError, PollErrorKind, describe_os_error
+from tui.engines.errors import (
+    UNRESPONSIVE,
+    ErrorMessageTerms,
+    PollError,
+    PollErrorKind,
+    closed_connection_causes,
+    describe_os_error,
+)
 from tui.engines.poll import LoggedFact, PolledNode
+from tui.engines.serf.network import WarningLog
 from tui.engines.serf.replies import (
     WAITING_MAX,
     Coordinate,
@@ -43,6 +51,9 @@ RESPONSE_TIMEOUT_S: Final = 1.5
 """Timeout for one response, in seconds. A slower agent counts as unresponsive in that poll."""
 OLD_LINES_S: Final = 0.5
 """Seconds to ignore log lines after subscribing, because Serf first replays old lines."""
+REPLAY_PAUSE_S: Final = 0.02
+"""Seconds without a log line after which the replay counts as complete."""
+TERMS: Final = ErrorMessageTerms("Serf agent", "serf")
 
 
 class SerfError(PollError):
@@ -86,6 +97,7 @@ class SerfAgent:
         """A description of the first entry of the member list that wasn't understood."""
         self.hosts = frozenset((host_of(address),))
         """The agent's host name and the IP addresses that it resolves to."""
+        self.warnings = WarningLog()
         self._key = auth_key
         self._on_fact = on_fact
         self._on_change = on_change
@@ -183,7 +195,18 @@ class SerfAgent:
             await self._request("stats")
         self._replay_until = asyncio.get_running_loop().time() + OLD_LINES_S
         self._monitor_seq = self._seq + 1
+        self.warnings = WarningLog()
         await self._request("monitor", {"LogLevel": "DEBUG"})
+        await self._wait_for_replay()
+
+    async def _wait_for_replay(self) -> None:
+        """Wait for the old log lines, because a warning's age is known only after the last one."""
+        lines = -1
+        while (
+            lines < self.warnings.lines and asyncio.get_running_loop().time() < self._replay_until
+        ):
+            lines = self.warnings.lines
+            await asyncio.sleep(REPLAY_PAUSE_S)
 
     async def _request(self, command: str, body: dict[str, object] | None = None) -> object:
         """Send a command, and return the body of its response, or None if it has no body."""
@@ -239,10 +262,12 @@ class SerfAgent:
         elif future is not None:
             if not future.done():
                 future.set_result(response.body)
-        elif response.seq == self._monitor_seq and self.name:
+        elif response.seq == self._monitor_seq:
             line = convert_body(response.body, SerfLogLine).log
             fact = parse_log_fact(line, self.name, clock.now())
-            if asyncio.get_running_loop().time() < self._replay_until:
+            now_s = asyncio.get_running_loop().time()
+            self.warnings.feed(line, now_s)
+            if now_s < self._replay_until or not self.name:
                 return
             if fact is not None:
                 self._on_fact(fact)
@@ -254,7 +279,11 @@ class SerfAgent:
         return SerfError(f"{short}; specify the agent's RPC port (7373)", "wrong-protocol", short)
 
     def _closed_error(self) -> SerfError:
-        return SerfError(f"the agent at {self.address} closed the connection", "closed")
+        short = f"the agent at {self.address} closed the connection"
+        if self.name:
+            return SerfError(short, "closed")
+        causes = f"either this is not its RPC port, or {closed_connection_causes(TERMS)}"
+        return SerfError(f"{short}; {causes}", "closed", short)
 
     def _fail_pending_requests(self, error: SerfError) -> None:
         futures, self._pending = list(self._pending.values()), {}

@@ -13,6 +13,7 @@ from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
+from tui.engines.moved import MovedMember, describe_moves
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.serf.client import SerfAgent, SerfError, SerfRefusedError, host_of, port_of
 from tui.view.format import capitalized, joined, with_verb
@@ -125,13 +126,33 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
             )
 
 
+def find_moved_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]:
+    """Yield a notice about running agents that peers list as failed at another gossip address."""
+    own = {
+        name: row.opinions[name].address for name, row in replies.items() if name in row.opinions
+    }
+    moved: dict[NodeId, MovedMember] = {}
+    for row in replies.values():
+        for name in own.keys() & row.opinions.keys():
+            listed = row.opinions[name]
+            if listed.state is MemberState.DEAD and listed.address != own[name]:
+                moved[name] = MovedMember(name, listed.address, own[name])
+    if moved:
+        impact = describe_moves(sorted(moved.values()))
+        yield Finding("address-differs", impact, nodes=tuple(sorted(moved)), alarm=False)
+
+
 def find_unjoined_agents(
-    replies: Mapping[NodeId, PolledNode], encrypted_nodes: frozenset[NodeId] = frozenset()
+    replies: Mapping[NodeId, PolledNode],
+    encrypted_nodes: frozenset[NodeId] = frozenset(),
+    *,
+    keys_differ: bool = False,
 ) -> Iterator[Finding]:
     """Yield findings for responding agents that have not joined or rejoined the largest group.
 
     Two cases are diagnosed elsewhere, in the same way for all systems: no agent knows any other, or
-    the sides report each other as dead.
+    the sides report each other as dead. `keys_differ` is true if an agent has recently failed to
+    decrypt a message.
     """
 
     def are_joined(x: NodeId, y: NodeId) -> bool:
@@ -164,6 +185,9 @@ def find_unjoined_agents(
             cause = f"only {with_verb(encrypting, 'uses', 'use')} -encrypt"
             step = f"restart {joined(part)} {key}"
             subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
+        elif keys_differ and part[0] in encrypted_nodes:
+            cause = "agents log that no installed key could decrypt a message"
+            step = f"give {joined(part)} the cluster's key, and run {step}"
         yield Finding(
             "links-missing",
             impact,
