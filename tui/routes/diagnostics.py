@@ -12,13 +12,15 @@ import errno
 import os
 import re
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from tui.routes.options import HostPort
 from tui.routes.tunnel import RouteError
 
 FAILURES_MAX: Final = 1_024
+MESSAGES_MAX: Final = 12
+"""Number of lines in the explanation of a failure. A changed host key takes about ten."""
 _ERRNOS: Final = {
     "connection refused": errno.ECONNREFUSED,
     "no route to host": errno.EHOSTUNREACH,
@@ -31,11 +33,13 @@ _SSH_CHANNEL_FREED: Final = re.compile(
 )
 _SSH_ROUTINE: Final = re.compile(
     r"debug\d: |OpenSSH_|Authenticated |Transferred: |Bytes per second|@@@|\s*$"
+    r"|Warning: Permanently added"
 )
 _SSH_REJECTED: Final = re.compile(
     r"Permission denied \(|Host key verification failed|Too many authentication failures"
 )
-_KUBECTL_LOG_PREFIX: Final = re.compile(r"^(?:[EWI]\d{4} [^\]]*\] |error: )")
+_KUBECTL_LOG_PREFIX: Final = re.compile(r"[EWI]\d{4} [^\]]*\] ")
+_SSH_FORWARD: Final = re.compile(rb"(?m)^(?:local|remote|dynamic)forward ")
 
 
 class SshLogParser:
@@ -51,7 +55,7 @@ class SshLogParser:
         self.failures: dict[HostPort, OSError] = {}
         """The reason for the latest failed connection to each address."""
         self._on_message = on_message
-        self._messages: deque[str] = deque(maxlen=2)
+        self._messages: deque[str] = deque(maxlen=MESSAGES_MAX)
         self._channels: dict[str, OSError] = {}
 
     def feed(self, line: str) -> None:
@@ -65,19 +69,21 @@ class SshLogParser:
                 self.failures.clear()
             self.failures[HostPort(freed[2], int(freed[3]))] = self._channels.pop(freed[1])
         elif line.startswith("debug1: Entering interactive session"):
+            if self.port:
+                self._messages = deque(maxlen=2)  # A banner doesn't explain a later failure.
             self.ready.set()
         elif not _SSH_ROUTINE.match(line):
             self.rejected |= bool(_SSH_REJECTED.search(line))
             if line.endswith(f"cannot listen to port: {self.port}"):
                 self.port = 0
-            self._messages.append(line.removeprefix("ssh: ").rstrip(". "))
+            self._messages.append(line.removeprefix("ssh: ").strip("@ "))
             self._on_message(line)
 
     @property
     def failure_reason(self) -> str:
         """The last messages of `ssh`. After a jump host fails, the very last has no information."""
         useful = [text for text in self._messages if "UNKNOWN port 65535" not in text]
-        return useful[-1] if useful else "ssh exited"
+        return _as_paragraph(useful) or "ssh exited"
 
 
 class KubectlLogParser:
@@ -88,13 +94,41 @@ class KubectlLogParser:
         self.refused = asyncio.Event()
         """Set when a forwarded port has refused a connection inside the pod."""
         self._on_message = on_message
+        self._messages: deque[str] = deque(maxlen=MESSAGES_MAX)
+        self._is_in_log_record = False
 
     def feed(self, line: str) -> None:
+        """Read one line. Log records repeat the messages of `kubectl` and its credential plugin."""
         if "error occurred forwarding" in line and "connection refused" in line.lower():
             self.refused.set()
-        if line.strip():
-            self.reason = _KUBECTL_LOG_PREFIX.sub("", line).rstrip(".? ")
-            self._on_message(line)
+        if not line.strip():
+            return
+        self._on_message(line)
+        if prefix := _KUBECTL_LOG_PREFIX.match(line):
+            self._is_in_log_record = line.endswith("=<")
+            self.reason = _as_paragraph(self._messages or [line[prefix.end() :]])
+        elif self._is_in_log_record:
+            self._is_in_log_record = not line.startswith(" >")
+        else:
+            self._messages.append(line.removeprefix("error: "))
+            self.reason = _as_paragraph(self._messages)
+
+
+def _as_paragraph(lines: Iterable[str]) -> str:
+    """Join the distinct lines of a program as sentences, without the final punctuation."""
+    distinct = dict.fromkeys(line.strip() for line in lines)
+    ended = (line if line.endswith((*".:!?,",)) else f"{line}." for line in distinct)
+    return " ".join(ended).rstrip(".? ")
+
+
+def has_forwards(configuration: bytes | bytearray) -> bool:
+    """Return whether the output of `ssh -G` contains a port forward."""
+    return bool(_SSH_FORWARD.search(configuration))
+
+
+def uses_proxy(configuration: bytes | bytearray) -> bool:
+    """Return whether the output of `ssh -G` contains a jump host or a proxy command."""
+    return bool(re.search(rb"(?m)^proxy(?:jump|command) ", configuration))
 
 
 def forwarded_port(output: bytes | bytearray) -> int | None:

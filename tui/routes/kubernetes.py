@@ -27,6 +27,8 @@ LIST_EVERY_S: Final = 5.0
 """Seconds between two lists of the pods. A failed connection also causes a list."""
 RETRY_S: Final = 1.0
 """Minimum seconds before an unknown host causes another list, or a failed forward is restarted."""
+DENIED_RETRY_S: Final = 6.0
+"""Additional seconds before another attempt at a forward that `kubectl` couldn't start."""
 LIST_TIMEOUT_S: Final = 5.0
 """Timeout of a list, in seconds, in addition to twice the duration of the previous list."""
 FORWARD_TIMEOUT_S: Final = 15.0
@@ -65,6 +67,8 @@ class KubernetesTunnel(Tunnel):
         self._list_took_s = 0.0
         self._forwards: dict[tuple[str, int], _PortForward] = {}
         """The forwards by the pod's UID and the port."""
+        self._open_ports: set[int | None] = set()
+        """The ports that some pod has opened on its loopback address."""
         self._starts = asyncio.Semaphore(STARTS_MAX)
         self._starting: dict[_PortForward, float] = {}
         """The time since which a connection has been waiting for each forward that is starting."""
@@ -106,6 +110,10 @@ class KubernetesTunnel(Tunnel):
                 keep_pod_uids=set()
             )  # Their connections might take minutes to recover.
             raise
+
+    async def _reconnect(self) -> None:
+        self._check_login_allowed()  # Each process runs the credential plugin.
+        await self._probe()
 
     async def _poll_pods_forever(self) -> None:
         while True:
@@ -176,6 +184,10 @@ class KubernetesTunnel(Tunnel):
         if log.refused.is_set():
             forward.error = OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
             self.doubts.pop(target, None)
+            if target.port not in self._open_ports:
+                refuses = f"pod {pod.name} refuses connections on its loopback address"
+                causes = "either its server is down or it listens only on the pod's IP address"
+                self._record_warning(target, f"{refuses}, so {causes}")
         elif worked:
             self._record_interruption()
             forward.decided.clear()  # The next connection waits for a new forward.
@@ -185,6 +197,7 @@ class KubernetesTunnel(Tunnel):
             self._record_warning(
                 target, f"{forward.error.detail} ({log.reason})", tunnel_at_fault=True
             )
+            await asyncio.sleep(DENIED_RETRY_S)
         await asyncio.sleep(RETRY_S)
 
     async def _run_port_forward(
@@ -208,6 +221,7 @@ class KubernetesTunnel(Tunnel):
                 await asyncio.wait_for(kubectl.try_wait_while_running(log.refused), wait_s)
                 return
             forward.port, forward.error = port, None
+            self._open_ports.add(target.port)
             self._mark_startup_finished(forward)
             await kubectl.try_wait_while_running(log.refused)
 

@@ -12,7 +12,7 @@ import os
 import shutil
 import sys
 import termios
-from collections.abc import AsyncGenerator, Callable, Generator, Sequence
+from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import Final
 
@@ -83,15 +83,22 @@ class Subprocess(asyncio.SubprocessProtocol):
 
 @asynccontextmanager
 async def run_program(
-    arguments: Sequence[str], on_line: Callable[[str], None], *, interactive: bool = False
+    arguments: Sequence[str],
+    on_line: Callable[[str], None],
+    *,
+    interactive: bool = False,
+    variables: Mapping[str, str] | None = None,
 ) -> AsyncGenerator[Subprocess]:
     """Run a program until the block ends. Only with `interactive` can it use the terminal. Raises
-    RouteError if the program can't be started.
+    RouteError if the program can't be started. `variables` extends its environment.
     """
     path = shutil.which(arguments[0])
     if path is None:
         raise RouteError(f"{arguments[0]} is not on the PATH; install it", retryable=False)
     stdin = TERMINAL if interactive and _has_terminal() else os.devnull
+    environment = {**os.environ, **(variables or {})}
+    if not interactive and not variables:
+        environment["SSH_ASKPASS_REQUIRE"] = "never"
     read_end, write_end = os.pipe()
     with open(read_end, "rb") as watched, open(write_end, "wb", buffering=0) as lifeline:  # noqa: ASYNC230
         try:
@@ -100,7 +107,7 @@ async def run_program(
                 *("/bin/sh", "-c", _WATCHDOG, "sh", stdin, os.path.abspath(path), *arguments[1:]),  # noqa: ASYNC240
                 stdin=watched,
                 start_new_session=not interactive,
-                env=None if interactive else {**os.environ, "SSH_ASKPASS_REQUIRE": "never"},
+                env=environment,
             )
         except OSError as error:
             raise RouteError(f"cannot run {arguments[0]}: {error.strerror}") from None

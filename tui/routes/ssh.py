@@ -1,14 +1,25 @@
-"""The route through the user's own `ssh`, which serves as a SOCKS proxy on a loopback port."""
+"""The route through the user's own `ssh`, which serves as a SOCKS proxy on a loopback port.
+
+`ClearAllForwardings` suppresses the forwards in the user's configuration, but also removes `-D`. If
+there are such forwards, the SOCKS listener is therefore added after the login, through a control
+socket that exists only until then.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import os
+import re
 import socket
+import sys
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
-from tui.routes.diagnostics import SshLogParser
+from tui.routes.diagnostics import SshLogParser, has_forwards, uses_proxy
+from tui.routes.logins import PromptGuard
 from tui.routes.options import AddressMap, HostPort, SshServer
 from tui.routes.programs import Subprocess, login_printer_and_timeout, run_program
 from tui.routes.socks import SocksTunnel
@@ -23,6 +34,8 @@ _OPTIONS: Final = (
 )
 _STAY_IN_FOREGROUND: Final = "-oForkAfterAuthentication=no"
 """An option that OpenSSH has since version 8.7."""
+_CONTROL_PATH: Final = re.compile(r"[\w/.+-]{1,85}", re.ASCII)
+"""A path that `ssh` doesn't expand, and that fits a socket address with the suffix that it adds."""
 _LOGGED_HOST_CHARS: Final = 100
 LOG_WAITS: Final = 50
 LOG_WAIT_S: Final = 0.01
@@ -39,14 +52,24 @@ class SshTunnel(SocksTunnel):
         self._options = [f"-o{option}" for option in _OPTIONS]
         self._log = SshLogParser(0, lambda _line: None)
         self._session: asyncio.Task[None] | None = None
+        self._configuration = b""
+        """The user's settings for the server, as `ssh -G` prints them."""
+
+    def _destination(self) -> list[str]:
+        (host, port), user = self._server
+        arguments = ["-l", user] if user else []
+        arguments += ["-p", str(port)] if port else []
+        return [*arguments, "--", host]
 
     async def _establish(self) -> None:
-        async with run_program(["ssh", _STAY_IN_FOREGROUND, "-V"], lambda _line: None) as ssh:
-            await ssh.exited.wait()
-        self._options += [_STAY_IN_FOREGROUND] if ssh.status == 0 else []
+        if (await _run_ssh(_STAY_IN_FOREGROUND, "-V")).status == 0:
+            self._options.append(_STAY_IN_FOREGROUND)
         with login_printer_and_timeout() as (relay, timeout_s):
             try:
-                await asyncio.wait_for(self._log_in(relay), timeout_s)
+                async with asyncio.timeout(timeout_s):
+                    ssh = await _run_ssh("-G", *self._options, *self._destination())
+                    self._configuration = bytes(ssh.output)
+                    await self._log_in(relay, has_terminal=timeout_s is None)
             except TimeoutError:
                 raise RouteError(f"the login did not finish within {timeout_s:g} s") from None
 
@@ -59,39 +82,78 @@ class SshTunnel(SocksTunnel):
         """Keep the old connection if it responds again, because a new login might need a prompt."""
         with suppress(RouteError):
             return await self._probe()
-        if self.failure is not None and not self.failure.retry:
-            raise self.failure
+        self._check_login_allowed()
         try:
             return await self._log_in(None)
         except RouteError as error:
             step = "" if error.retry else "; restart the command to log in again"
             raise RouteError(error.detail + step, retryable=error.retry) from None
 
-    async def _log_in(self, show_message: Callable[[str], None] | None) -> None:
+    async def _log_in(
+        self, show_message: Callable[[str], None] | None, *, has_terminal: bool = False
+    ) -> None:
         """Start `ssh`, and make it the current session. It can prompt only if `show_message` is given."""
+        try:
+            with TemporaryDirectory(prefix="masterless-") as directory:
+                await self._start_session(Path(directory), show_message, has_terminal=has_terminal)
+        except RouteError:
+            raise
+        except OSError as error:
+            raise RouteError(f"cannot prepare the login: {error.strerror}") from None
+
+    async def _start_session(
+        self, directory: Path, show_message: Callable[[str], None] | None, *, has_terminal: bool
+    ) -> None:
         with socket.create_server(("127.0.0.1", 0)) as reserved:
             port = reserved.getsockname()[1]
         log = SshLogParser(
             port,
             lambda line: None if not show_message or log.ready.is_set() else show_message(line),
         )
-        (host, server_port), user = self._server
-        arguments = ["ssh", "-N", "-T", "-D", f"127.0.0.1:{port}", *self._options]
-        arguments += [] if show_message else ["-oBatchMode=yes"]
-        arguments += ["-l", user] if user else []
-        arguments += ["-p", str(server_port)] if server_port else []
+        is_first, listener = show_message is not None, ["-D", f"127.0.0.1:{port}"]
+        arguments = ["ssh", "-N", "-T", *listener]
+        if control := self._control_path(directory, warn=is_first):
+            # The first value of an option applies.
+            arguments += ["-S", control, "-oClearAllForwardings=yes", "-oControlPersist=no"]
+        guard = PromptGuard(directory)
+        variables = None if has_terminal else guard.install(may_ask_user=is_first)
+        is_unguarded = not (has_terminal or guard.can_run)
+        if is_unguarded and uses_proxy(self._configuration):
+            step = "set $TMPDIR to a directory in which programs can run"
+            raise RouteError(f"to use a jump host without a prompt, {step}", retryable=False)
+        if is_unguarded or not is_first:
+            arguments.append("-oBatchMode=yes")
+        arguments += [*self._options, *self._destination()]
         async with AsyncExitStack() as stack:
             ssh = await stack.enter_async_context(
-                run_program(
-                    [*arguments, "--", host], log.feed, interactive=show_message is not None
-                )
+                run_program(arguments, log.feed, interactive=is_first, variables=variables)
             )
-            if not await ssh.try_wait_while_running(log.ready) or not log.port:
+            is_ready = await ssh.try_wait_while_running(log.ready)
+            if not is_ready and (prompt := guard.unanswered_prompt()) is not None:
+                raise RouteError(f"the login needs a typed reply ({prompt})", retryable=False)
+            if not is_ready or not log.port:
                 raise RouteError(log.failure_reason, retryable=not log.rejected)
+            if control:
+                request = ("-F", os.devnull, "-S", control, "-O", "forward", *listener)
+                if (await _run_ssh(*request, *self._destination(), on_line=log.feed)).status != 0:
+                    raise RouteError(log.failure_reason)
             if self._session is not None:
                 self._session.cancel()
             self._log, self._proxy = log, HostPort("127.0.0.1", port)
             self._session = self._tasks.spawn(self._supervise(ssh, stack.pop_all()))
+
+    def _control_path(self, directory: Path, *, warn: bool) -> str | None:
+        """Return the path of a control socket, if one is needed and possible."""
+        if not has_forwards(self._configuration):
+            return None
+        if _CONTROL_PATH.fullmatch(path := str(directory / "ssh")):
+            return path
+        if warn:
+            sys.stderr.write(
+                "warning: ssh also opens the port forwards in your SSH configuration. To prevent "
+                "that, set $TMPDIR to a short path, such as /tmp.\n"
+            )
+        return None
 
     async def _supervise(self, ssh: Subprocess, cleanup: AsyncExitStack) -> None:
         async with cleanup:
@@ -109,3 +171,12 @@ class SshTunnel(SocksTunnel):
                 return error
             await asyncio.sleep(LOG_WAIT_S)
         return RouteError("ssh closed the connection")
+
+
+async def _run_ssh(
+    *arguments: str, on_line: Callable[[str], None] = lambda _line: None
+) -> Subprocess:
+    """Run an `ssh` command that doesn't log in, and wait for it to exit."""
+    async with run_program(["ssh", *arguments], on_line) as ssh:
+        await ssh.exited.wait()
+    return ssh

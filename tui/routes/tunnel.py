@@ -11,10 +11,11 @@ works.
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
 import socket
 from collections.abc import Coroutine
 from concurrent.futures import Future
-from contextlib import suppress
 from math import inf
 from threading import Thread
 from time import monotonic
@@ -22,17 +23,18 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.client.connections import open_direct_socket
 from cluster.runtime.tasks import TaskSet
+from tui.routes.logins import LoginSchedule
 from tui.routes.options import AddressMap, HostPort
 
 T = TypeVar("T")
 
 RESTORE_EVERY_S: Final = 1.0
-"""Seconds between the starts of two attempts to restore a route. The attempts overlap, so that one
-that began during the outage doesn't delay the recovery.
-"""
+"""Seconds between two attempts to restore a route. `LoginSchedule` limits those that log in."""
 RESTORE_TIMEOUT_S: Final = 12.0
 UNSTEADY_S: Final = 2.5
 """Seconds that the adapters need to reconnect after the route has interrupted a connection."""
+EARLY_CLOSE_S: Final = 0.15
+"""Seconds within which a forwarded port is expected to close a connection that its node refuses."""
 DOUBTS_MAX: Final = 256
 CANCEL_AGAIN_S: Final = 2.5
 """Seconds after which a task is cancelled again, because `wait_for` can swallow a cancellation."""
@@ -68,6 +70,9 @@ class Tunnel:
         """The doubts about the addresses whose latest connection failed."""
         self.maps_addresses = bool(address_map)
         self._mapped = address_map
+        self._tested_ports: set[HostPort] = set()
+        """The mapped ports that have kept a connection open since a node last failed."""
+        self._logins = LoginSchedule()
         self._interrupted_at = -inf
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._loop.run_forever, name="route", daemon=True)
@@ -133,6 +138,14 @@ class Tunnel:
             await asyncio.wait_for(self._establish(), timeout_s)
         except TimeoutError:
             raise RouteError(f"it was not ready within {timeout_s:g} s") from None
+        finally:
+            self._logins.try_start(monotonic())
+
+    def _check_login_allowed(self) -> None:
+        """Raise the current failure if it forbids another login, or if it is too early for one."""
+        failure = self.failure
+        if failure is not None and not (failure.retry and self._logins.try_start(monotonic())):
+            raise RouteError(failure.detail, retryable=failure.retry)
 
     async def _connect(self, announced: HostPort) -> socket.socket:
         if self.failure is not None:
@@ -142,6 +155,9 @@ class Tunnel:
         target = HostPort(local.host, local.port or announced.port) if local else announced
         try:
             sock = await self._dial(target)
+            if local and target not in self._tested_ports:
+                await self._refuse_if_closed_at_once(sock)
+                self._tested_ports.add(target)
         except ConnectionRefusedError:
             if local:
                 closed = f"{target}, to which {announced} is mapped, refuses connections"
@@ -151,6 +167,24 @@ class Tunnel:
             raise
         self.doubts.pop(target, None)
         return sock
+
+    async def _refuse_if_closed_at_once(self, sock: socket.socket) -> None:
+        """Raise ConnectionRefusedError if a forwarder, such as `ssh -L` or Docker's proxy, closes a
+        new connection. It accepts every connection, and only then tries the node.
+        """
+        try:
+            await asyncio.sleep(EARLY_CLOSE_S)
+            is_open = bool(sock.recv(1, socket.MSG_PEEK))
+        except BlockingIOError:
+            is_open = True
+        except OSError:
+            is_open = False
+        except asyncio.CancelledError:
+            sock.close()
+            raise
+        if not is_open:
+            sock.close()
+            raise OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
 
     def _record_warning(
         self, target: HostPort, text: str, *, tunnel_at_fault: bool = False
@@ -163,6 +197,7 @@ class Tunnel:
         self._interrupted_at = monotonic()
 
     async def _check_health(self) -> None:
+        self._tested_ports.clear()
         if self.failure is None:
             if self._checking is None or self._checking.done():
                 self._checking = self._tasks.spawn(self._run_and_record_failure(self._probe()))
@@ -180,26 +215,16 @@ class Tunnel:
             self._tasks.spawn(self._reconnect_until_restored())
 
     async def _reconnect_until_restored(self) -> None:
-        restored = asyncio.Event()
-
-        async def attempt() -> None:
+        while True:
             try:
                 async with asyncio.timeout(RESTORE_TIMEOUT_S):
                     await self._reconnect()
-                restored.set()
+                break
             except RouteError as error:
                 self.failure = error if self.failure and self.failure.retry else self.failure
             except TimeoutError:
                 pass
-
-        attempts: list[asyncio.Task[None]] = []
-        while not restored.is_set():
-            attempts = [task for task in attempts if not task.done()]
-            attempts.append(self._tasks.spawn(attempt()))
-            with suppress(TimeoutError):
-                await asyncio.wait_for(restored.wait(), RESTORE_EVERY_S)
-        for task in attempts:
-            task.cancel()
+            await asyncio.sleep(RESTORE_EVERY_S)
         self._record_interruption()
         self.doubts.clear()
         self.failure = None

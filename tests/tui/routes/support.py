@@ -55,7 +55,9 @@ class ScriptedPrograms:
         raise NotImplementedError
 
     @asynccontextmanager
-    async def __call__(self, command, on_line, *, interactive=False) -> AsyncIterator[Subprocess]:
+    async def __call__(
+        self, command, on_line, *, interactive=False, variables=None
+    ) -> AsyncIterator[Subprocess]:
         program = Subprocess(on_line)
         self.commands.append(command)
         self.interactive.append(interactive)

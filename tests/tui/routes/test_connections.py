@@ -44,6 +44,9 @@ class RefusingRoute:
     def __init__(self) -> None:
         self.requests: set[tuple[str, int]] = set()
 
+    def canonical_host(self, host: str) -> str:
+        return host
+
     def connect(self, host: str, port: int) -> Future[socket.socket]:
         self.requests.add((host, port))
         attempt: Future[socket.socket] = Future()

@@ -12,6 +12,7 @@ import pytest
 
 from cluster.client.routing import use_route
 from tests.tui.routes.support import ScriptedPrograms, finish, print_error, running, until
+from tui.routes.diagnostics import KubectlLogParser
 from tui.routes.findings import non_member_pod_findings, route_failure
 from tui.routes.kubernetes import RETRY_S, SLOW_START_S, KubernetesTunnel
 from tui.routes.opening import resolve_seed_address
@@ -109,7 +110,8 @@ async def test_refusal_inside_the_pod_blames_the_node_and_is_remembered(kubectl)
         for _ in range(2):
             with pytest.raises(ConnectionRefusedError):
                 await tunnel._connect(DB)
-        assert (kubectl.count("port-forward"), tunnel.doubts) == (1, {})
+        assert (kubectl.count("port-forward"), route_failure(tunnel)) == (1, None)
+        assert list(tunnel.doubts) == [DB]
 
 
 async def test_forward_that_cannot_start_blames_the_route(kubectl):
@@ -211,3 +213,21 @@ async def test_connection_to_a_running_pod_causes_no_list(kubectl):
         kubectl.now += 2 * RETRY_S
         await tunnel._connect(DB)
         assert kubectl.count("pods") == 1
+
+
+async def test_failed_list_is_repeated_with_a_growing_delay(kubectl):
+    async with established() as tunnel:
+        kubectl.denied, tunnel.failure = True, RouteError("forbidden")
+        for _ in range(30):
+            kubectl.now += 1
+            with pytest.raises(RouteError, match="forbidden"):
+                await tunnel._reconnect()
+    assert kubectl.count("pods") == 1 + 5
+
+
+def test_explanation_has_the_message_of_the_plugin_once_and_no_log_record():
+    log = KubectlLogParser()
+    attempt = ["Token has expired.", 'E0101 1 memcache.go:265] "Unhandled" err=<', "detail", " >"]
+    for line in (*attempt, *attempt, "", "error: exit code 255"):
+        log.feed(line)
+    assert log.reason == "Token has expired. exit code 255"

@@ -14,6 +14,7 @@ import pytest
 from tests.tui.routes.support import ScriptedPrograms, finish, print_error, running, until
 from tui.routes.diagnostics import SshLogParser
 from tui.routes.findings import route_failure
+from tui.routes.logins import PromptGuard
 from tui.routes.options import HostPort, SshServer, parse_tunnel_url
 from tui.routes.programs import (
     UNATTENDED_LOGIN_S,
@@ -33,10 +34,15 @@ SERVER = SshServer(HostPort("bastion.invalid"), None)
 class ScriptedSsh(ScriptedPrograms):
     lines: tuple[str, ...] = (LOGGED_IN,)
     version_status = 0
+    configuration = b""
 
     def on_start(self, command: list[str], program: Subprocess) -> None:
         if "-V" in command:
             finish(program, self.version_status)
+            return
+        if "-G" in command or "-O" in command:
+            program.pipe_data_received(1, self.configuration)
+            finish(program)
             return
         port = command[command.index("-D") + 1].partition(":")[2]
         for line in self.lines:
@@ -55,9 +61,9 @@ def ssh(monkeypatch) -> ScriptedSsh:
 
 @pytest.mark.parametrize(
     ("line", "logins"),
-    [(DENIED, 1), ("Host key verification failed.", 1), ("Connection timed out", 3)],
+    [(DENIED, 1), ("Host key verification failed.", 1), ("Connection timed out", 2)],
 )
-async def test_rejected_login_is_never_repeated(ssh, line, logins):
+async def test_rejected_login_is_never_repeated_and_others_back_off(ssh, line, logins):
     ssh.lines = (line,)
     async with running(SshTunnel(SERVER, {})) as tunnel:
         for _ in range(3):
@@ -71,9 +77,9 @@ async def test_exited_ssh_is_replaced_without_a_prompt(ssh):
     async with running(SshTunnel(SERVER, {})) as tunnel:
         await tunnel._establish()
         finish(ssh.running[0], 255)
-        await until(lambda: len(ssh.commands) == 3 and tunnel.failure is None)
-    assert ssh.interactive[1:] == [True, False]
-    assert ["-oBatchMode=yes" in command for command in ssh.commands[1:]] == [False, True]
+        await until(lambda: len(ssh.commands) == 4 and tunnel.failure is None)
+    assert ssh.interactive[2:] == [True, False]
+    assert ["-oBatchMode=yes" in command for command in ssh.commands[2:]] == [False, True]
 
 
 @pytest.mark.parametrize("error", [None, RouteError("no response")])
@@ -195,3 +201,44 @@ async def test_watchdog_does_not_kill_the_process_id_of_a_program_that_has_exite
             await program.exited.wait()
         await until(result.read_text)
     assert result.read_text() == "released\n"
+
+
+def test_explanation_includes_the_lines_before_the_last():
+    log = SshLogParser(1, lambda _line: None)
+    log.feed('Load key "id": bad permissions')
+    log.feed(DENIED)
+    assert log.failure_reason == f'Load key "id": bad permissions. {DENIED[:-1]}'
+
+
+@pytest.mark.parametrize("is_path_usable", [True, False])
+async def test_configured_forwards_are_suppressed_or_cause_a_warning(
+    ssh, is_path_usable, monkeypatch, tmp_path, capsys
+):
+    (unusable := tmp_path / "%h").mkdir()
+    monkeypatch.setattr("tempfile.tempdir", "/tmp" if is_path_usable else str(unusable))
+    ssh.configuration = b"user me\nremoteforward 5433 [db]:5432\n"
+    async with running(SshTunnel(SERVER, {})) as tunnel:
+        await tunnel._establish()
+    assert ("-oClearAllForwardings=yes" in ssh.commands[2]) == is_path_usable
+    assert bool(capsys.readouterr().err) != is_path_usable
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(
+    ("prompt", "own_askpass", "sent"),
+    [
+        ("password", "", b""),
+        ("password", "true", b""),
+        ("password", "echo", b"sent password\n"),
+        ("Enter passphrase for key", "", b"sent\n"),
+    ],
+)
+async def test_guard_ends_a_client_that_would_send_an_empty_password(
+    prompt, own_askpass, sent, tmp_path
+):
+    guard = PromptGuard(tmp_path)
+    variables = guard.install(may_ask_user=False) | {"MASTERLESS_ASKPASS": own_askpass}
+    client = ["sh", "-c", 'echo sent $(exec "$SSH_ASKPASS" "$0")', prompt]
+    async with run_program(client, print, variables=variables) as program:
+        await program.exited.wait()
+    assert (program.output, guard.unanswered_prompt()) == (sent, None if sent else prompt)

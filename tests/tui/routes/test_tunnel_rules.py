@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from contextlib import closing
+from random import Random
 
 import pytest
 
@@ -16,6 +17,7 @@ from tui.routes.findings import (
     route_failure,
     tunnel_warning_findings,
 )
+from tui.routes.logins import LoginSchedule
 from tui.routes.options import HostPort, parse_route
 from tui.routes.socks import SocksTunnel
 from tui.routes.tunnel import DOUBTS_MAX, UNSTEADY_S, RouteError, Tunnel
@@ -39,6 +41,9 @@ class ScriptedTunnel(Tunnel):
         if self.refusing:
             raise ConnectionRefusedError
         return target
+
+    async def _refuse_if_closed_at_once(self, sock) -> None:
+        pass
 
 
 @pytest.fixture(autouse=True)
@@ -89,13 +94,46 @@ async def test_later_error_never_replaces_one_that_forbids_a_retry(retryable, re
         assert (finding.cause, bool(finding.outlook)) == (reported, retryable)
 
 
-async def test_hung_attempt_does_not_delay_the_recovery_and_is_cancelled():
+async def test_hung_attempt_is_cancelled_before_the_next_one_starts(monkeypatch):
+    monkeypatch.setattr("tui.routes.tunnel.RESTORE_TIMEOUT_S", 0.05)
+    hung, was_cancelled = asyncio.get_running_loop().create_future(), []
+
+    async def reconnect() -> None:
+        was_cancelled.append(hung.cancelled())
+        if len(was_cancelled) == 1:
+            await hung
+
     async with running(ScriptedTunnel({})) as tunnel:
-        delays_s = [60]
-        tunnel._reconnect = lambda: asyncio.sleep(delays_s.pop() if delays_s else 0)
+        tunnel._reconnect = reconnect
         tunnel._fail(RouteError("down"))
-        await until(lambda: not tunnel._tasks)
-        assert tunnel.failure is None
+        await until(lambda: tunnel.failure is None)
+    assert was_cancelled == [False, True]
+
+
+def test_no_period_of_30_seconds_has_six_logins():
+    rng, schedule, now, logins = Random(1), LoginSchedule(), 0.0, []
+    for _ in range(20_000):
+        now += rng.uniform(0, 70 if rng.random() < 0.01 else 1)
+        if schedule.try_start(now):
+            logins.append(now)
+    assert 30 < min(sixth - first for first, sixth in zip(logins, logins[5:], strict=False)) < 40
+
+
+@pytest.mark.parametrize("greeting", [b"", b"-ERR max number of clients"])
+async def test_mapped_port_that_closes_without_a_reply_counts_as_refused(greeting):
+    async def serve(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(greeting)
+
+    async with (
+        TcpServer(serve) as server,
+        running(Tunnel({NODE: HostPort(HOST, server.port)})) as tunnel,
+    ):
+        if greeting:
+            with await tunnel._connect(NODE) as sock:
+                assert sock.recv(100) == greeting
+        else:
+            with pytest.raises(ConnectionRefusedError):
+                await tunnel._connect(NODE)
 
 
 async def test_mapping_of_a_port_precedes_the_mapping_of_its_host():
