@@ -335,14 +335,18 @@ class Membership:
         if self.leaving:
             return
         if claim.precedence_key > own.precedence_key:
-            raised = replace(own, incarnation=claim.incarnation + 1)
-            self._out.emit(SuspicionRefuted(raised.incarnation, claim.state, claim.accuser))
-            self._store_member_record(raised)
-            self.rumours.add(raised)
-            self.health.adjust_score(+1, "refuted")
+            self._refute(claim)
             self.on_accused(source)
         elif claim.state is not MemberState.ALIVE:
             self.on_accused(source)
+
+    def _refute(self, accusation: Claim) -> None:
+        """Gossip that this node is alive, with an incarnation that overrides the accusation."""
+        raised = replace(self.own_claim, incarnation=accusation.incarnation + 1)
+        self._out.emit(SuspicionRefuted(raised.incarnation, accusation.state, accusation.accuser))
+        self._store_member_record(raised)
+        self.rumours.add(raised)
+        self.health.adjust_score(+1, "refuted")
 
     def _halt_if_disk_outdated(self, claim: Claim) -> None:
         """Stop this node because the cluster no longer accepts its data directory. The outdated

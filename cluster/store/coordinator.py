@@ -97,9 +97,8 @@ class Coordinator:
         ring = self._placement.ring
         partition = partition_of(request.key, ring.partitions)
         op = self.operations.begin(reply_to, request, partition, ring.owners[partition])
-        forwarded = reply_to.node and not reply_to.relayed
         previous_causes = self._out.swap_causing_fact_ids(op.causes) if op.causes else None
-        if forwarded or self.policy.admit_operation(op):
+        if reply_to.is_forwarded_write or self.policy.admit_operation(op):
             self.execute(op)
         if previous_causes is not None:
             self._out.swap_causing_fact_ids(previous_causes)

@@ -50,6 +50,11 @@ class ReplyTo(Struct, frozen=True):
     of the key.
     """
 
+    @property
+    def is_forwarded_write(self) -> bool:
+        """Whether another node has chosen this node as the replica that applies a write."""
+        return bool(self.node) and not self.relayed
+
 
 class Operation(Struct):
     """A client operation in flight."""
@@ -64,9 +69,9 @@ class Operation(Struct):
     """ID of the `OperationStarted` fact, if the operation is traced. It is the cause of facts that
     the operation's timers emit.
     """
-    w: int = 0
+    quorum: int = 0
     """Number of responses required: W for a write, and R for a read."""
-    pw: int = 0
+    primary_quorum: int = 0
     """Number of responses required from primary replicas."""
     versions: Versions = EMPTY
     pending: dict[NodeId, NodeId] = {}
@@ -77,6 +82,7 @@ class Operation(Struct):
     replaced: set[NodeId] = set()
     """Unresponsive replicas for which a fallback node has been contacted."""
     done: list[NodeId] = []
+    """Nodes that have stored the write, or have answered the read from a complete replica."""
     values: dict[NodeId, Versions] = {}
     replicas_differ: bool = False
     """Whether the replicas returned different versions."""
@@ -85,6 +91,7 @@ class Operation(Struct):
     readers: tuple[NodeId, ...] = ()
     """Nodes that were available when the read started. A node that returns later isn't queried."""
     primaries: int = 0
+    """Number of nodes in `done` that own the partition, as opposed to fallback nodes."""
     complete_owner_responses: int = 0
     """Number of responses from owners that have the complete partition, according to both their
     ring and this node's ring. Only these responses can prove that a key doesn't exist.

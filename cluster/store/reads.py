@@ -65,10 +65,10 @@ class Reads:
         """Partitions that this node owns but is still receiving. `Transfers` maintains this set."""
 
     def begin(self, op: Operation, request: GetRequest) -> None:
-        op.w = request.r or self._config.read_quorum
-        op.pw = request.pr
+        op.quorum = request.r or self._config.read_quorum
+        op.primary_quorum = request.pr
         op.readers = self._placement.read_targets(op.partition)
-        needed = max(op.w, op.pw)
+        needed = max(op.quorum, op.primary_quorum)
         if len(op.readers) < needed:
             detail = f"only {len(op.readers)} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
@@ -127,12 +127,12 @@ class Reads:
             if node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
                 op.complete_owner_responses += owner
-        if len(op.done) >= op.w or not op.pending:
+        if len(op.done) >= op.quorum or not op.pending:
             self._decide_next_step(op)
 
     def _has_quorum(self, op: Operation) -> bool:
         counted = op.primaries if len(op.done) == op.primaries else self._count_quorum_responses(op)
-        return counted >= op.w and op.primaries >= op.pw
+        return counted >= op.quorum and op.primaries >= op.primary_quorum
 
     def _count_quorum_responses(self, op: Operation) -> int:
         """Return the number of responses that count towards the read quorum.
@@ -148,7 +148,7 @@ class Reads:
         alive = states.count(ALIVE)
         if not op.primaries and alive + states.count(SUSPECT):
             return 0
-        return op.primaries + min(len(op.done) - op.primaries, max(0, op.w - alive))
+        return op.primaries + min(len(op.done) - op.primaries, max(0, op.quorum - alive))
 
     def _decide_next_step(self, op: Operation) -> None:
         """Decide the next step of a read. If enough replicas have responded, finish the read.
@@ -280,7 +280,7 @@ class Reads:
         if self._has_quorum(op):
             detail = self._describe_unknown_outcome(op)
         else:
-            detail = f"only {self._count_quorum_responses(op)} of {max(op.w, op.pw)} required replicas responded"
+            detail = f"only {self._count_quorum_responses(op)} of {max(op.quorum, op.primary_quorum)} required replicas responded"
             if op.saw_incomplete_replica:
                 detail += "; other replicas are still receiving the partition"
         self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")

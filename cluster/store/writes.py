@@ -57,7 +57,7 @@ class Writes:
         """Return whether this node would apply a write itself, instead of forwarding the write to a
         replica.
         """
-        if op.reply_to.node and not op.reply_to.relayed:
+        if op.reply_to.is_forwarded_write:
             return True
         return any(t.node == self._out.name for t in self._placement.write_targets(op.partition))
 
@@ -67,7 +67,7 @@ class Writes:
         """
         targets = self._placement.write_targets(op.partition)
         local_target = next((t for t in targets if t.node == self._out.name), None)
-        if local_target is None and (op.reply_to.relayed or not op.reply_to.node):
+        if local_target is None and not op.reply_to.is_forwarded_write:
             # Try live nodes before suspected nodes.
             live_first = sorted(targets, key=lambda t: not self._members.is_alive(t.node))
             op.candidates = deque(t.node for t in live_first)
@@ -77,9 +77,9 @@ class Writes:
         if local_target is None:
             local_target = WriteTarget(self._out.name)
             reachable += 1
-        op.w = request.w or self._config.write_quorum
-        op.pw = request.pw
-        needed = max(op.w, op.pw)
+        op.quorum = request.w or self._config.write_quorum
+        op.primary_quorum = request.pw
+        needed = max(op.quorum, op.primary_quorum)
         if reachable < needed:
             detail = f"not written: only {reachable} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
@@ -92,6 +92,10 @@ class Writes:
         for target in targets:
             if target.node != local_target.node:
                 self._send(op, target)
+        self._hint_remaining_owners(op, targets)
+
+    def _hint_remaining_owners(self, op: Operation, targets: tuple[WriteTarget, ...]) -> None:
+        """Store a hint for each unavailable owner that has no fallback node among `targets`."""
         owners = self._placement.ring.owners[op.partition]
         if len(targets) < len(owners) and self._placement.uses_fallbacks:
             served = {target.hint_for or target.node for target in targets}
@@ -175,7 +179,11 @@ class Writes:
             op.done.append(node)
             if not hint_for and node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
-        if not op.answered and len(op.done) >= op.w and op.primaries >= op.pw:
+        self._acknowledge_at_quorum(op)
+
+    def _acknowledge_at_quorum(self, op: Operation) -> None:
+        """Respond to the client once W nodes have the write, and close it when no node is pending."""
+        if not op.answered and len(op.done) >= op.quorum and op.primaries >= op.primary_quorum:
             live_siblings = len([s for s in op.versions.siblings if s.value is not None])
             context = op.earlier_context or op.versions.context
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, live_siblings)
@@ -249,8 +257,8 @@ class Writes:
             self._operations.close(op)
             return
         detail = op.last_error or (
-            f"only {len(op.done)} of {op.w} required replicas acknowledged the write in time"
-            if op.w  # Only the node that applies the write counts acknowledgements.
+            f"only {len(op.done)} of {op.quorum} required replicas acknowledged the write in time"
+            if op.quorum  # Only the node that applies the write counts acknowledgements.
             else "the write was forwarded, but no replica responded in time"
         )
         context = op.earlier_context or op.versions.context

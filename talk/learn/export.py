@@ -31,6 +31,8 @@ TITLE: Final = "The road to a masterless system"
 INTRODUCTION: Final = (
     "In each lesson you predict what a fault will do, watch it, and see if you were right."
 )
+_IMAGE_OR_ANCHOR: Final = re.compile(r'!\[[^\]]*\]\([^)]*\)|<a id="[^"]*"></a>')
+"""The parts of a manual page that have no use in a single exported file."""
 _MANUAL_LINK: Final = re.compile(r'<a href="(?!https?:)[^"]*">(.*?)</a>', re.DOTALL)
 _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'"
 
@@ -197,7 +199,8 @@ def _manual_pages_html(lessons: Iterable[Lesson]) -> str:
     sections: list[str] = []
     for page in dict.fromkeys(map(manual_page_name, urls)):
         if page in pages:
-            html = _MANUAL_LINK.sub(r"\1", markdown.render(pages[page].read_text("utf-8")))
+            text = _IMAGE_OR_ANCHOR.sub("", pages[page].read_text("utf-8"))
+            html = _MANUAL_LINK.sub(r"\1", markdown.render(text))
             sections.append(
                 f'<section class="manual" id="{_manual_page_html_id(page)}">'
                 f'<header><a href="#lessons">All lessons</a></header>\n{html}</section>\n'

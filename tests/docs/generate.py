@@ -1,4 +1,4 @@
-"""Rewrites the generated pages in docs/reference/. Run it with `python -m tests.docs.generate`."""
+"""Rewrites the generated pages of the manual. Run it with `python -m tests.docs.generate`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from pathlib import Path
 
 from tests.docs import (
     cli_page,
+    code_tour,
     configuration_page,
     glossary_page,
     http_page,
@@ -25,7 +26,9 @@ GENERATORS = {
     "status.md": status_page.render,
     "subcodes.md": status_page.render_subcodes,
     "status.schema.json": status_page.render_schema,
+    "../guide/read-the-code.md": code_tour.render,
 }
+"""The function that renders each file, by the file's path from `REFERENCE`."""
 
 
 def main() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import masterless
+from tests.docs.code_tour import source_of
 from tui.cli.manual_pages import ALIASES, page_files
 
 ROOT = Path(__file__).parents[2]
@@ -51,3 +52,13 @@ def test_sample_of_the_status_table_is_real_output() -> None:
     assert str(simulation.status()).strip() in (DOCS / "operations/monitoring.md").read_text(
         "utf-8"
     )
+
+
+def test_every_lesson_ends_by_naming_code_that_exists() -> None:
+    for lesson in (ROOT / "talk" / "lessons").glob("*.md"):
+        last_line = lesson.read_text("utf-8").splitlines()[-1]
+        references = re.findall(r"(?:`([\w.]+)` in )?`(cluster/\S+\.py)`", last_line)
+        assert references, lesson.name
+        for name, path in references:
+            assert (ROOT / path).is_file()
+            assert not name or source_of(path, name)

@@ -68,6 +68,11 @@ def lines(path: Path) -> list[str]:
         return []
 
 
+def prose(page: Path) -> str:
+    """Return a Markdown page without its code blocks."""
+    return re.sub(r"^```.*?^```", "", page.read_text(), flags=re.DOTALL | re.MULTILINE)
+
+
 def test_no_file_names_a_machine_or_a_registry() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{number}: {line.strip()[:80]}"
@@ -88,7 +93,7 @@ def test_markdown_links_point_to_existing_files() -> None:
     links = [
         (page, link)
         for page in pages
-        for link in re.findall(r"\]\(([^)#]+)(?:#[^)]*)?\)", page.read_text())
+        for link in re.findall(r"\]\(([^)#]+)(?:#[^)]*)?\)", prose(page))
         if "://" not in link
     ]
     assert len(links) > 10
@@ -99,8 +104,7 @@ def test_markdown_links_point_to_existing_files() -> None:
 
 def test_markdown_anchors_point_to_existing_headings() -> None:
     def headings(page: Path) -> set[str]:
-        text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.DOTALL | re.MULTILINE)
-        found = re.findall(r"^#+ (.+)$", text, re.MULTILINE)
+        found = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
         return {re.sub(r"[^\w -]", "", each.lower()).strip().replace(" ", "-") for each in found}
 
     links = [

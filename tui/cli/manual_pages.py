@@ -30,7 +30,6 @@ ALIASES: Final = {
     "measured": "reference/benchmarks",
     "metrics": "operations/monitoring",
     "operating": "operations/maintenance",
-    "operations/majority": "concepts/majority",
     "presenting": "talk",
     "python-api": "reference/python-api",
     "rooms": "applications/rooms",

@@ -48,9 +48,12 @@ def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[Search
 
 
 def _phrase_pattern(phrase: str) -> re.Pattern[str]:
-    """Return a pattern for `phrase` that ignores case and spacing, so that R+W matches "R + W"."""
-    tokens = map(re.escape, re.findall(r"\w+|\S", phrase))
-    return re.compile(r"(?<![^\W_])" + " ?".join(tokens), re.IGNORECASE)
+    """Return a pattern for `phrase` that ignores case, spacing and the hyphens between words. R+W
+    matches "R + W", and "exactly once" matches "exactly-once".
+    """
+    unhyphenated = re.sub(r"(?<=\w)-(?=\w)", " ", phrase)
+    tokens = map(re.escape, re.findall(r"\w+|\S", unhyphenated))
+    return re.compile(r"(?<![^\W_])" + "[ -]?".join(tokens), re.IGNORECASE)
 
 
 def _read_sections() -> Iterator[_PageHeadingText]:

@@ -251,7 +251,7 @@ class RequestTracker:
         """Return what the nodes that work on a read or a write are waiting for."""
         progress = "waits for its result"
         for host, op in self._open_operations():
-            missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
+            missing, reads = op.quorum - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:
                 continue
             if self._queries_extra_replicas(op):
@@ -274,7 +274,7 @@ class RequestTracker:
 
     def _queries_extra_replicas(self, op: Operation) -> bool:
         asks_all = op.values and op.pending and not op.candidates and not op.answered
-        exceeds_quorum = len(op.values) + len(op.pending) > op.w
+        exceeds_quorum = len(op.values) + len(op.pending) > op.quorum
         reads = isinstance(op.request, GetRequest)
         return bool(reads and asks_all and exceeds_quorum and not was_ever_written(op.versions))
 

@@ -109,6 +109,11 @@ def test_misspelled_argument_gets_a_suggestion(
         (("backup",), "operations/maintenance"),
         (("CLUSTERDOWN",), "inspect/redis-troubleshooting"),
         (("rotate", "secret"), "operations/security"),
+        (("eventual", "consistency"), "concepts/replication"),
+        (("leader", "election"), "concepts/majority"),
+        (("read-your-writes",), "reference/guarantees"),
+        (("compare", "and", "swap"), "reference/guarantees"),
+        (("fault", "tolerance"), "reference/guarantees"),
         (("quorum",), "concepts/replication"),
         (("R+W", "overlaps"), "concepts/replication"),
     ],
@@ -195,3 +200,8 @@ def test_search_prefers_the_named_page_and_finds_options_in_tables(
     (tmp_path / "step-mode.md").write_text("# Stepping\n\nUse step mode.\n")
     assert [result.page for result in search_manual("step mode")] == ["step-mode", "a"]
     assert "A: B. --n: Count." in run(capsys, "help", "--n")
+
+
+def test_code_that_looks_like_a_link_is_shown_unchanged() -> None:
+    text = "```python\nhandlers[kind](event)\n```"
+    assert adapt_for_terminal(text, "m") == text

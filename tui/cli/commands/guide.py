@@ -31,6 +31,7 @@ SEARCH_RESULTS_MAX: Final = 8
 SHELLS: Final = ("bash", "zsh", "fish")
 LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
 """A relative Markdown link or image. The groups are the image mark, the text and the path."""
+_CODE_BLOCK: Final = r"(?ms:^```.*?^```)"
 HELP_ENDS: Final = (
     "Without an argument, `help` lists all commands and pages. `help terms` lists all terms. "
     "For any other text, `help` searches the manual."
@@ -241,13 +242,15 @@ def adapt_for_terminal(text: str, prog: str, page_name: str = "") -> str:
 
     def replace_link(link: re.Match[str]) -> str:
         is_image, label, target = link.groups()
+        if target is None:
+            return link[0]  # Code such as `handlers[kind](event)` is not a link.
         if is_image:
             return f"(Image: {label})"
         page = resolve_page_link(page_name, target)
         return f"{label} (`{prog} help {page}`)" if page else label
 
     text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
-    return re.sub(LINK, replace_link, text).replace("./demo.sh", prog)
+    return re.sub(f"{_CODE_BLOCK}|{LINK}", replace_link, text).replace("./demo.sh", prog)
 
 
 # --- completion ------------------------------------------------------------------------------------
