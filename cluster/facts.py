@@ -1233,7 +1233,7 @@ class MessagesCounted(Struct, frozen=True, array_like=True, tag="app.count"):
     counts: tuple[MessageCount, ...]
     links: tuple[LinkCount, ...]
     unlisted: int = 0
-    """Number of decoded messages that are in `counts`, but in no `MessagesObserved`."""
+    """Number of messages in `counts` that were skipped, and are in no `MessagesObserved`."""
 
 
 class KindUnknown(Struct, frozen=True, array_like=True, tag="kind.unknown"):

@@ -73,7 +73,7 @@ class ProcessMessage(Struct, frozen=True, array_like=True, gc=False):
     call_id: int = 0
     """The ID of the call that this `reply` answers or that this `down` ends, or 0."""
     latency_us: int = 0
-    """Time from that call until this message, including the injected delays."""
+    """Time from that call until this message, with injected delays, but not while this one is held."""
     linked: bool = False
     """Whether an `exit` came through a link, instead of from `Process.exit/2`."""
 

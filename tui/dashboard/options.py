@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -65,6 +65,8 @@ class DashboardOptions(Struct, frozen=True):
     """The simulation whose messages the user may control."""
     read_log: Callable[[NodeId], list[str]] | None = None
     """Returns the last lines of a node's output."""
+    payloads: Mapping[int, str] = {}
+    """The content of an application's messages. Screenshots and browser viewers don't get it."""
 
 
 DEFAULT_OPTIONS: Final = DashboardOptions()

@@ -7,6 +7,7 @@ from tui.engines.erlang.dist.terms import decode_term
 from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.erlang.elixir.syntax import format_name
 from tui.engines.erlang.launched import LocalClusterAdapter
+from tui.engines.erlang.tap.tap import MessageTap as MessageTap
 from tui.sources.polled import ExternalClusterSource
 
 
@@ -23,5 +24,8 @@ def decode_process_name(external_term: bytes) -> str:
 class BeamSource(ExternalClusterSource):
     """Polls a `BeamLab` that has started. The lab itself reports its faults and its processes."""
 
-    def __init__(self, lab: BeamLab) -> None:
-        super().__init__("", adapter=LocalClusterAdapter(lab))
+    def __init__(self, lab: BeamLab, tap: MessageTap | None = None) -> None:
+        adapter = LocalClusterAdapter(lab)
+        super().__init__("", adapter=adapter)
+        if tap is not None:
+            tap.nodes = adapter.monitored_nodes

@@ -15,16 +15,18 @@ import asyncio
 import math
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from itertools import count, starmap
 from typing import Final, NamedTuple
 
+from cluster.lab.beam.capture import Capture, Stream, open_stream_pair
 from cluster.lab.beam.options import LOOPBACK
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.links import LabNetworkFaults
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
+from cluster.runtime import clock
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
 
@@ -33,6 +35,8 @@ REGISTERED, FOUND, NOT_FOUND = b"v\0", b"w\0", b"w\1"
 CHUNK_BYTES: Final = 65_536
 CHUNKS_MAX: Final = 256
 """Maximum number of delayed chunks in one direction of a connection."""
+HELD_BYTES_MAX: Final = 524_288
+"""The data that a proxy reads from a cut link. Further data waits in the kernel and the sender."""
 
 _Handler = Callable[[StreamReader, StreamWriter], Awaitable[None]]
 
@@ -57,6 +61,8 @@ class BeamNetwork(LabNetworkFaults):
         self._servers: list[asyncio.Server] = []
         self._connections = TaskSet()
         self._faults_changed = asyncio.Condition()
+        self.capture: Capture | None = None
+        """The queue that gets the forwarded data. It must be set before the nodes connect."""
 
     @property
     def has_cut_links(self) -> bool:
@@ -164,15 +170,51 @@ class BeamNetwork(LabNetworkFaults):
     ) -> None:
         if (peer := self._registered.get(target_name)) is not None:
             peer_reader, peer_writer = await asyncio.open_connection(LOOPBACK, peer.port)
-            with closing(peer_writer):
+            outward, inward = open_stream_pair(source, peer.node)
+            try:
                 await _wait_for_first(
-                    self._forward(source, peer.node, reader, peer_writer),
-                    self._forward(peer.node, source, peer_reader, writer),
+                    self._forward(outward, reader, peer_writer),
+                    self._forward(inward, peer_reader, writer),
                 )
+            finally:
+                peer_writer.close()
+                outward.record_end()
+                inward.record_end()
 
-    async def _forward(
-        self, sender: NodeId, receiver: NodeId, reader: StreamReader, writer: StreamWriter
-    ) -> None:
+    async def _read_chunk(self, stream: Stream, reader: StreamReader) -> tuple[bytes, bool]:
+        """Return the next data, which is empty at the end, and whether a cut holds it back."""
+        try:
+            data = await reader.read(CHUNK_BYTES)
+        except OSError:
+            data = b""
+        is_held = not self.is_link_up(stream.sender, stream.receiver)
+        if not data:
+            stream.record_end()
+        elif self.capture is not None:
+            delay_ms = self._delays_ms.get(stream.sender, 0)
+            self.capture.append(stream, data, is_held=is_held, delay_ms=delay_ms)
+        return data, is_held
+
+    async def _hold(self, stream: Stream, reader: StreamReader, first: bytes) -> bytes:
+        """Collect the data of a cut link, so that it is captured, and return it after the heal."""
+        held = bytearray(first)
+
+        async def read_ahead() -> None:
+            while not stream.ended_at and not stream.is_full:
+                data, _ = await self._read_chunk(stream, reader)
+                held.extend(data)
+                stream.is_full = len(held) >= HELD_BYTES_MAX
+
+        stream.is_full = False
+        reading = asyncio.create_task(read_ahead())
+        try:
+            await self._wait_for_link(stream.sender, stream.receiver)
+        finally:
+            await cancel_and_wait(reading)
+        stream.released_at = clock.now() + round(self._delays_ms.get(stream.sender, 0) * 1_000)
+        return bytes(held)
+
+    async def _forward(self, stream: Stream, reader: StreamReader, writer: StreamWriter) -> None:
         """Forward one direction of a connection, and return when its end has been delivered."""
         now = asyncio.get_running_loop().time
         chunks: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(CHUNKS_MAX)
@@ -180,12 +222,10 @@ class BeamNetwork(LabNetworkFaults):
         async def receive() -> None:
             data = b"more"
             while data:
-                try:
-                    data = await reader.read(CHUNK_BYTES)
-                except OSError:
-                    data = b""
-                await self._wait_for_link(sender, receiver)
-                await chunks.put((now() + self._delays_ms.get(sender, 0) / 1_000, data))
+                data, is_held = await self._read_chunk(stream, reader)
+                if is_held:
+                    data = await self._hold(stream, reader, data)
+                await chunks.put((now() + self._delays_ms.get(stream.sender, 0) / 1_000, data))
 
         receiving = asyncio.create_task(receive())
         try:
@@ -197,10 +237,11 @@ class BeamNetwork(LabNetworkFaults):
                     return
                 if not writer.is_closing():
                     writer.write(data)
+                    stream.record_delivery(len(data))
                     with suppress(OSError):  # The other direction reports the end.
                         await writer.drain()
         finally:
-            receiving.cancel()
+            await cancel_and_wait(receiving)
 
 
 async def _wait_for_first(*awaitables: Awaitable[object]) -> None:

@@ -50,7 +50,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
     evidence = None
     try:
         workload = WorkloadFile.read(args.workload) if args.workload else None
-        session = MixSession(options, workload, args.rate)
+        session = MixSession(options, workload, args.rate, payloads=args.payloads)
         steps = []
         if args.check:
             steps = (
@@ -127,6 +127,7 @@ async def _run_session(session: MixSession, appearance: AppearanceOptions) -> Ex
         greeting=note,
         appearance=appearance,
         read_log=lambda name: read_tail(session.lab.log_path(name)),
+        payloads=session.tap.payloads,
     )
     return await run_cluster_dashboard(session, session.lab, dashboard)
 

@@ -22,7 +22,7 @@ from cluster.runtime.tasks import cancel_and_wait
 from tui.cli.output import ignore_broken_pipe, warn
 from tui.engines.poll import Poll
 from tui.recording.writer import Recorder
-from tui.sources.beam import BeamSource
+from tui.sources.beam import BeamSource, MessageTap
 from tui.view.format import counted
 
 BATCH_S = 0.05
@@ -54,11 +54,18 @@ def print_mix_output(output: bytes) -> None:
 
 class MixSession:
     def __init__(
-        self, options: BeamOptions, workload: WorkloadFile | None = None, rate: int | None = None
+        self,
+        options: BeamOptions,
+        workload: WorkloadFile | None = None,
+        rate: int | None = None,
+        *,
+        payloads: bool = False,
     ) -> None:
         self._facts: list[Fact] = []
         emitter = LabFactEmitter(self._facts.append)
         self.lab = BeamLab(options, emitter)
+        self.tap = MessageTap(self.lab, emitter.emit, payloads=payloads)
+        self._tapping: asyncio.Task[None] | None = None
         self.driver = Driver(self.lab)
         self.workload: Workload | None = None
         if workload is not None:
@@ -77,6 +84,7 @@ class MixSession:
         warn(f"Compiling {self.lab.beam.project} (MIX_ENV={mix_env})…")
         await self.lab.compile(print_mix_output)
         warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
+        self._tapping = asyncio.create_task(self.tap.run())
         await self.lab.start_nodes()
 
     async def start_workload(self) -> None:
@@ -94,6 +102,7 @@ class MixSession:
             await self.workload.stop()
         await self.lab.stop()
         await self.driver.stop()
+        await cancel_and_wait(self._tapping)
 
     async def stream_and_audit(self, on_facts: Callable[[list[Fact]], None]) -> None:
         """Like `stream_facts`, and also audit the workload whenever no fault is in effect."""
@@ -104,7 +113,7 @@ class MixSession:
 
     async def stream_facts(self, on_facts: Callable[[list[Fact]], None]) -> None:
         """Poll the nodes, and record and pass on each batch of facts, until the task is cancelled."""
-        self._source = BeamSource(self.lab)
+        self._source = BeamSource(self.lab, self.tap)
         polling = asyncio.create_task(self._source.run(self._facts.append))
         try:
             while not (await asyncio.wait([polling], timeout=BATCH_S))[0]:

@@ -50,6 +50,7 @@ class LocalClusterAdapter(ErlangAdapter):
         self._hosts: dict[str, str] = {}
         cookie, rng = lab.cookie_file.read_text(), Random(randbits(64))
         super().__init__([], lab.observer_port, cookie, rng, Transport(hosts=self._hosts))
+        self.monitored_nodes = self._application.monitored_nodes
 
     async def look(self, every_us: int) -> Poll:
         started = [node for node in self._lab.nodes.all() if node.name in self._lab.ports]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ URGENT_S: Final = 15.0
 """Seconds for which the reads stay urgent after a node connects or disconnects."""
 
 
-class _MonitoredNode(NamedTuple):
+class MonitoredNode(NamedTuple):
     member: ErlangNode
     connection: int
     reader: ApplicationReader
@@ -56,11 +56,16 @@ class ApplicationMonitor:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._nodes: dict[NodeId, _MonitoredNode] = {}
+        self._nodes: dict[NodeId, MonitoredNode] = {}
         self._checker = ApplicationHealthChecker()
         self._connections: dict[NodeId, frozenset[NodeId]] = {}
         self._urgent_until = 0.0
         self._is_confirming = False
+
+    @property
+    def monitored_nodes(self) -> Mapping[NodeId, MonitoredNode]:
+        """A live view of the nodes that respond."""
+        return self._nodes
 
     async def refresh(self, members: Iterable[ErlangNode]) -> None:
         """Start the reads that are due, wait briefly for them, and update each node's details."""
@@ -122,7 +127,7 @@ class ApplicationMonitor:
         for name in current.keys() - self._nodes.keys():
             member = current[name]
             reader = ApplicationReader(name, RpcClient(member.call), self._clock)
-            self._nodes[name] = _MonitoredNode(member, member.connection, reader)
+            self._nodes[name] = MonitoredNode(member, member.connection, reader)
 
     async def close(self) -> None:
         await self._sync_readers([])
@@ -187,7 +192,7 @@ class ApplicationMonitor:
         )
 
 
-def _application_state_of(node: _MonitoredNode, now: int) -> ApplicationState:
+def _application_state_of(node: MonitoredNode, now: int) -> ApplicationState:
     reader, answers = node.reader, node.member.responses
     return ApplicationState(
         connected=node.connected_nodes.nodes,

@@ -206,7 +206,9 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("pg", "get_members", 1): ANYTHING,
     ("pg", "which_groups", 1): ((PUBSUB_SCOPE,),),
     ("pg", "get_members", 2): ANYTHING,
-    ("erlang", "process_info", 2): _allow_last_argument_in("message_queue_len", "links"),
+    ("erlang", "process_info", 2): _allow_last_argument_in(
+        "message_queue_len", "links", "registered_name", "initial_call", "current_function"
+    ),
     ("net_kernel", "nodes_info", 0): ANYTHING,
     ("ets", "lookup", 2): _allow_last_argument_in("ring"),
     ("mnesia", "system_info", 1): _allow_last_argument_in("db_nodes", "tables"),
@@ -223,6 +225,8 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     # These calls return the size of an ETS table and run a match specification on it.
     ("Elixir.Horde.Registry", "count", 1): ANYTHING,
     ("Elixir.Horde.Registry", "select", 2): ((HORDE_NAMES,), (LOCAL_HORDE_NAMES,)),
+    # Returns the names of one process from an ETS table.
+    ("Elixir.Horde.Registry", "keys", 2): ANYTHING,
     # In Swarm 3.4, this returns the whole registry, so it is called only if the table is small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
     ("ets", "info", 2): _allow_last_argument_in("size"),

@@ -1,0 +1,79 @@
+"""Attributes a message to the library that sent or received it."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Final
+
+from cluster.config import SECOND
+from cluster.values.members import NodeId
+from tui.engines.erlang.elixir.names import GLOBAL
+from tui.engines.erlang.elixir.syntax import format_literal
+from tui.engines.erlang.tap.fates import Sighting
+from tui.engines.erlang.tap.names import NAME_SERVER, Identity
+from tui.engines.erlang.tap.signals import tuple_items
+
+PUBSUB: Final = "Phoenix.PubSub"
+LIBRARIES: Final = {
+    GLOBAL: r":global(_name_server|_group)?",
+    PUBSUB: r"Phoenix\.(PubSub|Tracker|Presence)(\..+)?",
+    ":pg": r":pg",
+    "Horde": r"Horde\..+",
+    "DeltaCrdt": r"DeltaCrdt\..+",
+    "Mnesia": r":mnesia(_\w+)?",
+    "OTP": r":(net_kernel|rpc|application_controller|dist_ac)",
+    "masterless": r"Masterless\.Watcher",
+}
+"""The pattern of each library's local names and modules. The first matching library applies."""
+HORDE_CRDT_SUFFIX: Final = ".Crdt"
+EXCHANGE_MAX_US: Final = 10 * SECOND
+REORDERING_US: Final = SECOND // 10
+"""Time by which the proxies of two links can disagree about the order of a node's messages."""
+
+
+class LibraryLabeller:
+    def __init__(self) -> None:
+        self._resolving_until: dict[NodeId, dict[NodeId, int]] = {}
+        """For each node, the peers whose `:global` names it is merging with its own."""
+
+    def label(self, message: Sighting, sender: Identity, receiver: Identity) -> str:
+        """Return a message's library, or an empty string. Messages must be passed in order."""
+        signal, stream = message.signal, message.stream
+        tag = tuple_items(signal.content)[:1]
+        if signal.receiver == NAME_SERVER and tag == ("exchange",):
+            peers = self._resolving_until.setdefault(stream.receiver, {})
+            peers[stream.sender] = message.at + EXCHANGE_MAX_US
+        elif signal.receiver == NAME_SERVER and tag == ("resolved",):
+            peers = self._resolving_until.setdefault(stream.sender, {})
+            peers[stream.receiver] = message.at + REORDERING_US
+        if self._is_conflict_kill(message, sender, receiver):
+            return GLOBAL
+        if tag == ("forward_to_local",):
+            return PUBSUB
+        called = format_literal(signal.function[0]) if signal.function else ""
+        return _library_of(
+            sender.local_name, sender.module, receiver.local_name, receiver.module, called
+        )
+
+    def _is_conflict_kill(self, message: Sighting, sender: Identity, receiver: Identity) -> bool:
+        """Return whether a message is the signal with which `:global` ends a duplicate.
+
+        Its sender is a temporary process, which exists from the message `exchange` until the answer
+        `resolved`, and has ended before it can be looked up.
+        """
+        if message.signal.action != "exit" or message.signal.content != "kill":
+            return False
+        if receiver.registry != GLOBAL or sender.local_name or sender.cluster_name or sender.module:
+            return False
+        deadlines = self._resolving_until.get(message.stream.sender, {}).values()
+        return message.at <= max(deadlines, default=0)
+
+
+@lru_cache(maxsize=1_024)
+def _library_of(*names: str) -> str:
+    for library, pattern in LIBRARIES.items():
+        if any(re.fullmatch(pattern, name) for name in names):
+            is_hordes = any(name.rstrip('"').endswith(HORDE_CRDT_SUFFIX) for name in names)
+            return "Horde" if library == "DeltaCrdt" and is_hordes else library
+    return ""
