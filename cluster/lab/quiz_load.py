@@ -208,6 +208,8 @@ class Workload:
         self._last_ack = facts.now()
         self._audited = 0
         self._unreadable = -1
+        self._lost_key = ""
+        """A lost key that every later sample includes, so that no sample overlooks a known loss."""
         self._audits = 0
         self._loops: list[asyncio.Task[None]] = []
 
@@ -406,7 +408,10 @@ class Workload:
         """
         keys = self.ledger.keys()
         if 0 < sample_size < len(keys):
-            keys = self._random.sample(keys, sample_size)
+            sample = self._random.sample(keys, sample_size)
+            if self._lost_key in keys and self._lost_key not in sample:
+                sample[0] = self._lost_key
+            keys = sample
         self.history.final = {}
         missing: list[str] = []
         unanswered: list[str] = []
@@ -426,6 +431,7 @@ class Workload:
 
         await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))
         audit = LostWriteReport(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
+        self._lost_key = min(missing, default=self._lost_key)
         self._audited = audit.checked
         self._unreadable = len(audit.unreadable_keys)
         self._audits += 1

@@ -63,6 +63,9 @@ def reset_after_restart(node: NodeView, epoch: int) -> NodeView:
         write_quorum=node.write_quorum,
         read_quorum=node.read_quorum,
         architecture=node.architecture,
+        disk=node.disk,
+        had_keys=node.had_keys or node.keys > 0,
+        emptied=node.emptied,
     )
 
 

@@ -80,6 +80,8 @@ def _assess_ended_stages(
         incident = replace(incident, stages=tuple(stages))
         if name == "one view":
             own = missing & _partitions_at_stake(incident, log.lives)
+            if incident.wiped and not reported_as_missing(log.lives, stage.witness):
+                own = missing  # The nodes that knew the holders have lost their disks too.
             own -= _lost_earlier(incident, log.incidents)
             incident = replace(incident, unrestored=tuple(sorted(own)))
     return incident

@@ -377,6 +377,10 @@ def _open_suspicion_incident(
         or not cluster.is_live(fact.node)
     ):
         return incidents
+    if _is_known_to_be_removed(incidents, suspect, opinion.epoch):
+        return (
+            incidents  # The reporter was paused or cut off, and has only now noticed the failure.
+        )
     split = _latest_network_split(incidents)
     may_run = cluster.is_live(suspect) or not cluster.node(suspect).epoch
     if split is not None and not split.ended and may_run:
@@ -397,6 +401,15 @@ def _open_suspicion_incident(
         began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
     return _add_incident(incidents, cluster, fact, suspect, opinion.epoch, began, fault)
+
+
+def _is_known_to_be_removed(incidents: tuple[Incident, ...], name: NodeId, epoch: int) -> bool:
+    """Return whether a member's latest incident ended with its removal, and it hasn't returned."""
+    for incident in reversed(incidents):
+        if incident.is_failure_of(name):
+            is_absent = incident.removed and not incident.stage("back").settled
+            return bool(incident.ended) and is_absent and incident.epoch >= epoch
+    return False
 
 
 def _member_returned_at(incident: Incident) -> TimeUs:

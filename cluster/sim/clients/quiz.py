@@ -95,6 +95,8 @@ class QuizClients(KeyClients):
         self.acknowledged = self.maybe = self.failed = 0
         self._attempts = self._successes = 0
         self.audited, self._unreadable = 0, -1
+        self._lost_key: str | None = None
+        """A lost key that every later sample includes, so that no sample overlooks a known loss."""
         self._audits = 0
         self.audits = 0
         """Number of completed audits."""
@@ -247,6 +249,7 @@ class QuizClients(KeyClients):
             i for i, e in enumerate(self._ledger) if e.acknowledged is not None and not e.busy
         ]
         self._rng.shuffle(indexes)
+        indexes.sort(key=lambda index: _key_name(index) != self._lost_key)
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
         chosen = indexes[: AUDIT_MAX + self._audits % 2]
@@ -266,6 +269,7 @@ class QuizClients(KeyClients):
                 lost.append(op.key)
             if not remaining and self.is_auditing and self._is_stable():
                 self.audited, self._unreadable = len(chosen), len(lost)
+                self._lost_key = min(lost, default=self._lost_key)
                 self._world.emit(
                     self._write_attempts.audit_report(len(chosen), lost=lost, unreadable=unreadable)
                 )

@@ -89,6 +89,14 @@ def unreadable_writes(_run: ScenarioRun, seen: Observation) -> Faults:
             yield f"{text!r} is ticked, but acknowledged writes are unreadable"
 
 
+def narrow_verdict(_run: ScenarioRun, seen: Observation) -> Faults:
+    view, now = seen.scene.view, seen.scene.now
+    if cluster_state(view, now) in ("DATA LOSS", "DATA AT RISK"):
+        text = brief_verdict(view, now, 35).text
+        if len(text) > 35:
+            yield f"the verdict is cut off in a terminal of 40 columns: {text}"
+
+
 def finished_incidents(run: ScenarioRun, seen: Observation) -> Faults:
     """Check that only the return of its node changes a finished incident."""
     before = run.observations[-2].scene
@@ -155,10 +163,9 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
         if requests is None:
             yield f"the side {side.nodes} doesn't exist"
             continue
-        if _has_cut_link(run, side.nodes):
-            continue  # The result depends on the node that a client uses.
-        # A primary serves one request at a time, so an absent worker delays all requests.
-        is_blocked = run.scenario.architecture == "primary" and side.writable != run.partitions
+        is_cut = _has_cut_link(run, side.nodes)
+        if side.is_impaired != is_cut and run.scenario.architecture != "primary":
+            yield f"the side {side.nodes} is impaired: {side.is_impaired}, but cut: {is_cut}"
         # Nodes also report a partition if an unreachable node owned it only briefly, because that
         # node might have accepted writes. A leftover copy can then still have the marker.
         uncertain = assessment.started_empty - side.readable
@@ -166,7 +173,7 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
             ("read", side.readable, requests.read - uncertain),
             ("write", side.writable, requests.written),
         ):
-            if shown - real and not is_blocked:
+            if shown - real and not side.is_impaired:
                 yield f"failed to {verb} {sorted(shown - real)} through {requests.node}"
             if real - shown:
                 yield f"unexpectedly able to {verb} {sorted(real - shown)} through {requests.node}"
@@ -183,8 +190,12 @@ def verdict(run: ScenarioRun, seen: Observation) -> Faults:
     # The subjects of the sentences that say who rejects requests.
     subjects = re.findall(r"(?:^|\. )((?:n\d+,? (?:and )?)+)[^.]*?rejects? ", text)
     blamed = _node_names(" ".join(subjects))
-    if blamed - failing:
-        yield f"writes through {sorted(blamed - failing)} succeed, but the verdict says: {text}"
+    succeeding: set[NodeId] = set()
+    for side, each in run.requests.items():
+        if each.written:
+            succeeding.update([each.node] if _has_cut_link(run, side) else side)
+    if blamed & succeeding:
+        yield f"writes through {sorted(blamed & succeeding)} succeed, but the verdict says: {text}"
     is_uniform = not any(_has_cut_link(run, side) for side in run.requests)
     if blamed and blamed != failing == seen.running and is_uniform:
         yield f"every write fails, but the verdict says: {text}"
@@ -195,6 +206,7 @@ FRAME_CHECKS: Final = (
     ticked_stages,
     unreadable_writes,
     false_losses,
+    narrow_verdict,
     finished_incidents,
     explanations,
     one_value_per_quantity,

@@ -72,6 +72,8 @@ class ScenarioRun(Run):
                 if SETTLED_S <= second == step and self._are_faults_detected():
                     self.requests = self._send_requests()
                 self._advance(SECOND)
+                if self.requests and self.scenario.architecture == "primary":
+                    self._advance(SECOND)  # The master serves one request at a time.
                 self.observations.append(Observation(self))
                 yield self.observations[-1].scene
 

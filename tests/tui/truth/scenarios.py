@@ -80,6 +80,28 @@ def draw_scenario(seed: int) -> Scenario:
     )
 
 
+def draw_wipes(seed: int) -> Scenario:
+    """Return a small cluster in which three nodes fail, most of them with their data directories."""
+    rng = Random(seed)
+    nodes = rng.choice((3, 3, 4))
+    steps: list[Step] = []
+    repairs: list[str] = []
+    for name in rng.sample(["n1", "n2", "n3"], 3):
+        kind = rng.choice(("wipe", "wipe", "wipe", "kill", "pause"))
+        steps += [f"{kind} {name}", rng.choice((0, 0, 1, 4))]
+        repairs.append(_REPAIRS[kind].format(name))
+    for repair in rng.sample(repairs, 3):
+        steps += [repair, rng.choice((0, 0, 1, 5))]
+    return Scenario(
+        steps=(*steps, 6),
+        nodes=nodes,
+        replicas=rng.randint(1, 3),
+        architecture=ARCHITECTURES[seed % len(ARCHITECTURES)],
+        seed=seed,
+        partitions=16,
+    )
+
+
 _KILL_AND_SPLIT: Final = ("kill n3", 4, "partition n1,n2", 13)
 EXAMPLES: Final = {
     "two-kills": Scenario(("kill n2", "kill n3", 12, "start n2", 5)),
@@ -93,6 +115,19 @@ EXAMPLES: Final = {
     "two-masters": Scenario(("partition n1,n2", 6, "reconnect", 14), architecture="failover"),
     "no-majority": Scenario((*_KILL_AND_SPLIT, "reconnect", 6), architecture="majority"),
     "only-master": Scenario(("kill n1", 5), architecture="single"),
+    "every-disk": Scenario(
+        ("wipe n1", "wipe n2", "wipe n3", "start n1", "start n2", "start n3", 4),
+        nodes=3,
+        partitions=16,
+    ),
+    "late-survivor": Scenario(
+        ("kill n3", 2, "wipe n1", "wipe n2", "start n1", "start n2", 5, "start n3", 5),
+        nodes=3,
+        architecture="failover",
+        partitions=16,
+    ),
+    "late-suspicion": draw_scenario(108),
+    "cut-inside-a-side": Scenario(("partition n1,n2", "cut n3,n4", 8), partitions=16),
     "wiped-in-split": Scenario(
         ("partition n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16
     ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.truth.data_checks import false_statements_in
-from tests.tui.truth.scenarios import ARCHITECTURES, EXAMPLES, draw_scenario
+from tests.tui.truth.scenarios import ARCHITECTURES, EXAMPLES, draw_scenario, draw_wipes
 
 pytestmark = pytest.mark.wording
 QUICK_EXAMPLES = ("one-replica", "two-workers")
@@ -26,6 +26,12 @@ def test_screens_match_the_data_in_an_example(name: str) -> None:
 @pytest.mark.parametrize("seed", range(16))
 def test_screens_match_the_data_in_a_random_scenario(seed: int) -> None:
     assert not false_statements_in(draw_scenario(seed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(8))
+def test_screens_match_the_data_after_several_wipes(seed: int) -> None:
+    assert not false_statements_in(draw_wipes(seed))
 
 
 def test_200_seeds_cover_every_size_and_architecture() -> None:

@@ -15,7 +15,7 @@ from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
-from tui.screens.panels.ring_state import has_faulty_links, sides_in_order
+from tui.screens.panels.ring_state import sides_in_order
 from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
@@ -247,7 +247,11 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
 def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
-        word = "missing" if assessment.started_empty else "unreachable"
+        word = (
+            "missing"
+            if assessment.started_empty or assessment.has_lost_every_disk
+            else "unreachable"
+        )
         return "no", f"{len(assessment.unreachable)} of {total} partitions {word}"
     if assessment.unreadable:
         return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"
@@ -258,7 +262,7 @@ def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     # Only the nodes that are out of reach might have the latest writes.
     if assessment.is_split or assessment.below_quorum or not assessment.is_all_data_reachable:
         return "open", "reads can miss recent writes"
-    if has_faulty_links(assessment.view):
+    if assessment.has_faulty_links:
         return "open", "some links are faulty"
     return "yes", f"{total} of {total} partitions readable"
 
@@ -267,8 +271,11 @@ def _check_side(side: Side, partitions: int) -> GuaranteeResult:
     """Report what one side can read. The check never passes, because the network is split."""
     names, count = join_spaced(side.nodes, 4), len(side.readable)
     mark: ClaimMark = "open" if count == partitions else "no"
-    figure = f"{count} of {partitions} partitions"
-    brief = f"{names} can read {count} of {partitions}"
+    share = f"{count} of {partitions}"
+    if side.is_impaired and count:
+        share = f"up to {share}"
+    figure = f"{share} partitions"
+    brief = f"{names} can read {share}"
     return GuaranteeResult(mark, f"Readable through {names}", figure, brief)
 
 

@@ -35,7 +35,6 @@ from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
     down_owner_by_fallback_node,
-    has_faulty_links,
     has_masters,
     highlighted_key_location,
     master_role_name,
@@ -455,7 +454,7 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:
         return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
-    elif assessment.has_lost_data or has_faulty_links(scene.view):
+    elif assessment.has_lost_data or assessment.has_faulty_links:
         return ["all replicas up", "all up"], "muted"
     else:
         return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
@@ -481,7 +480,7 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
     elif masters:
         status, role = f"{word} {shorten(masters[0], 14)}", "good"
-        is_reachable = assessment.is_all_data_reachable and not has_faulty_links(view)
+        is_reachable = assessment.is_all_data_reachable and not assessment.has_faulty_links
         if unhealthy or not (assessment.is_external or is_reachable):
             role = "warn"
     elif has_masters(scene):

@@ -8,7 +8,6 @@ from functools import lru_cache
 from string import digits
 from typing import Final, NamedTuple
 
-from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.node_box import Condition
@@ -34,7 +33,6 @@ from tui.status.state.placement import (
 from tui.status.state.system import engine_info
 from tui.view.format import abbreviate_names, common_prefix_length
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
 
 _CONDITIONS: Final[dict[StateName, Condition]] = {
     "alive": "up",
@@ -140,11 +138,6 @@ def sides_in_order(scene: Scene) -> list[tuple[NodeId, ...]]:
     if not assessment.is_split:
         return []
     return [side.nodes for side in assessment.sides]
-
-
-def has_faulty_links(view: ClusterView) -> bool:
-    """Return whether a network fault is injected. Requests can then fail although all nodes are up."""
-    return any(FAULTS[fault.kind].affects_network for fault in view.casebook.lives.faults)
 
 
 def master_role_name(scene: Scene) -> str:

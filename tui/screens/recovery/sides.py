@@ -32,6 +32,8 @@ def _describe_side_ring_writes_hints(scene: Scene, side: Side) -> tuple[str, str
     service = "accepts writes"
     if not side.writable:
         service = "rejects writes"
+    elif side.is_impaired:
+        service = "writes can time out"
     elif len(side.writable) < len(side.holders):
         service = "accepts some writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:

@@ -188,7 +188,15 @@ def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Fin
     node = view.nodes.get(name)
     # Polling can't determine how long the node had been down before the first poll that detected it.
     seen_now = engine_info(view) is not None and now - incident.began < SEEN_NOW_US
-    if subcode := {"kill": "killed", "pause": "paused", "isolate": "isolated"}.get(incident.fault):
+    if incident.wiped:
+        subcode, text, short = (
+            "killed",
+            f"{name} was wiped, and has been down for {age}",
+            "was wiped",
+        )
+    elif subcode := {"kill": "killed", "pause": "paused", "isolate": "isolated"}.get(
+        incident.fault
+    ):
         text, short = f"{name} was {subcode} {age} ago", f"was {subcode}"
     elif incident.fault in FAULTS and FAULTS[incident.fault].affects_network:
         subcode, short = "unreachable", "is unreachable"

@@ -127,6 +127,15 @@ RULES: Final[tuple[Rule, ...]] = (
         needs_reports=False,
     ),
     Rule(
+        "data-lost/all-disks",
+        data.check_emptied_nodes,
+        "critical",
+        "Every node that stored data has lost it. Only a dashboard or `--watch` that saw the "
+        "earlier data can report this.",
+        supersedes=("too-few-owners", "node-recovered", *_REPLICA_COUNTS, *_ROUTINE),
+        state="DATA LOSS",
+    ),
+    Rule(
         "data-lost/audit-failed",
         data.check_write_audit,
         "critical",
@@ -150,7 +159,22 @@ RULES: Final[tuple[Rule, ...]] = (
         "critical",
         "Some nodes restarted with empty data directories, and formed a new cluster without the "
         "members that still have data.",
-        supersedes=("nodes-starting", *_DISAGREEMENT, *_REPLICA_COUNTS, *_ROUTINE),
+        supersedes=(
+            "data-lost/empty-side",
+            "nodes-starting",
+            *_DISAGREEMENT,
+            *_REPLICA_COUNTS,
+            *_ROUTINE,
+        ),
+        state="DATA AT RISK",
+    ),
+    Rule(
+        "data-lost/empty-side",
+        data.check_emptied_nodes,
+        "critical",
+        "Some nodes were seen to restart with empty data directories. They accept writes, but "
+        "can't reach any node that has the earlier data.",
+        supersedes=("node-recovered", *_REPLICA_COUNTS, *_ROUTINE),
         state="DATA AT RISK",
     ),
     Rule(

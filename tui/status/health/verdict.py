@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
+from tui.status.health.rule import ClusterState
 from tui.status.health.statements import (
     info_finding,
     long_text,
@@ -87,6 +88,11 @@ class _LineFormat(NamedTuple):
 
 _WIDE: Final = _LineFormat(" ", ".", TEXT_MAX, brief=False)
 _NARROW: Final = _LineFormat(" · ", "", SHORT_MAX, brief=True)
+_SHORTEST: Final[dict[ClusterState | None, str]] = {
+    "DATA LOSS": "Some writes are missing",
+    "DATA AT RISK": "Data is at risk",
+}
+"""The sentences that replace a finding about lost data if it would be cut off."""
 _VERDICTS: Final = IdentityCache[StatusLine](8)
 
 
@@ -292,7 +298,7 @@ class _Layout(NamedTuple):
         for sentence in wordings:
             if form.fits_in_line([sentence]):
                 return sentence
-        for text in filter(None, (finding.short, finding.impact)):
+        for text in filter(None, (finding.short, finding.impact, _SHORTEST.get(entry.rule.state))):
             bare = _Sentence(entry, text + form.end)
             wordings.append(self._labelled(bare))
         for sentence in wordings:

@@ -15,13 +15,15 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import lru_cache
+from itertools import product
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import ArchitectureName
-from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.faults import FAULTS
+from cluster.values.members import ALIVE, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -36,6 +38,7 @@ from tui.status.state.coverage import (
     serving_groups,
 )
 from tui.status.state.losses import (
+    is_every_disk_emptied,
     nodes_with_lost_data,
     partitions_only_on_failed_nodes,
     permanent_losses,
@@ -77,6 +80,10 @@ class Side(Struct, frozen=True, kw_only=True):
     """The pending hints that the nodes of this side store."""
     has_fallback: bool
     """Whether a node of this side accepts writes in place of an absent owner."""
+    is_impaired: bool
+    """Whether requests can time out even for readable and writable partitions."""
+    is_emptied: bool
+    """Whether all nodes of this side lost their data, and behave as a new cluster."""
 
     @property
     def hints(self) -> int:
@@ -132,6 +139,10 @@ class Assessment(Struct, frozen=True, kw_only=True):
     """Number of writes that the audit couldn't confirm, for example because it ran too early."""
     discarded_writes: int
     """Number of acknowledged writes that former masters have discarded."""
+    has_lost_every_disk: bool
+    """Whether all earlier data is gone, and with it the nodes' knowledge that it existed."""
+    has_faulty_links: bool
+    """Whether a network fault is injected. Requests can then fail although all nodes are up."""
 
     @property
     def is_split(self) -> bool:
@@ -162,6 +173,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
     def is_fully_served(self) -> bool:
         """Whether every side can read and write every partition."""
         for side in self.sides:
+            if side.is_impaired:
+                return False
             if not len(side.readable) == len(side.writable) == len(self.replicas):
                 return False
         return bool(self.sides)
@@ -173,6 +186,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
 
     @property
     def has_lost_data(self) -> bool:
+        if self.has_lost_every_disk:
+            return True
         return bool(self.lost_writes or self.discarded_writes or self.wiped or self.lost_partitions)
 
     @property
@@ -255,6 +270,8 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         lost_writes=lost_writes,
         unconfirmed_writes=unconfirmed_writes,
         discarded_writes=discarded_writes,
+        has_lost_every_disk=is_every_disk_emptied(view),
+        has_faulty_links=any(FAULTS[f.kind].affects_network for f in view.casebook.lives.faults),
     )
 
 
@@ -324,7 +341,35 @@ def _assess_side(
         health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
         hints_by_target=dict(hints),
         has_fallback=access.has_fallback,
+        is_impaired=_has_cut_link(view, nodes) or _waits_for_absent_node(view, now, nodes, ring),
+        is_emptied=all(view.nodes[name].emptied for name in nodes),
     )
+
+
+def _has_cut_link(view: ClusterView, nodes: tuple[NodeId, ...]) -> bool:
+    for fault in view.casebook.lives.faults:
+        if fault.kind == "cut" and fault.subject in nodes and set(fault.peers).intersection(nodes):
+            return True
+    return False
+
+
+def _waits_for_absent_node(
+    view: ClusterView, now: int, nodes: tuple[NodeId, ...], ring: RingTable | None
+) -> bool:
+    """Return whether a side still sends requests to owners that it can't reach."""
+    if ring is None or view.sample is not None:
+        return False
+    absent = set(ring.members).difference(nodes)
+    architecture = architecture_of(view)
+    if architecture == "primary":
+        return bool(absent)  # The master serves one request at a time, so one worker delays all.
+    if architecture != "masterless" or not member_agreement(view, now).network_groups:
+        return False
+    for name, other in product(nodes, absent):
+        belief = view.nodes[name].beliefs.get(other)
+        if belief is not None and belief.state is ALIVE:
+            return True
+    return False
 
 
 def _master_among(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> NodeId | None:

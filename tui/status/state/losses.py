@@ -73,10 +73,13 @@ def reported_empty(nodes: Iterable[NodeView], state: str | None = None) -> froze
 
 
 def has_restarted_empty(node: NodeView, nodes: Mapping[NodeId, NodeView]) -> bool:
-    """Return whether a node has lost its data directory, and hasn't met a peer since.
+    """Return whether a node has lost its data directory, and hasn't met a peer with data since.
 
-    Such a node can't report the loss. It knows no members, although they remember its earlier process.
+    Such a node can't report the loss. If its restart wasn't observed, the evidence is that it knows
+    no members, although they remember its earlier process.
     """
+    if node.emptied:
+        return True
     if node.beliefs or node.engine_info is not None:
         return False
     for peer in nodes.values():
@@ -84,6 +87,15 @@ def has_restarted_empty(node: NodeView, nodes: Mapping[NodeId, NodeView]) -> boo
         if belief is not None and belief.epoch < node.epoch:
             return True
     return False
+
+
+def is_every_disk_emptied(view: ClusterView) -> bool:
+    """Return whether every node that stored data was seen to lose it."""
+    nodes = [node for node in view.nodes.values() if not node.departed]
+    for node in nodes:
+        if node.emptied and node.architecture == "single" and node.rule.leads:
+            return True
+    return bool(nodes) and all(node.emptied for node in nodes)
 
 
 def has_forgotten(node: NodeView, peer: NodeView) -> bool:

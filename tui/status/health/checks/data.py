@@ -101,6 +101,34 @@ def check_new_cluster(assessment: Assessment) -> Iterator[Finding]:
     )
 
 
+def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that were seen to lose their data, and that behave as a new cluster."""
+    if assessment.has_lost_every_disk:
+        impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
+        yield Finding(
+            "data-lost",
+            impact,
+            cause,
+            subcode="all-disks",
+            summary=f"{impact}: {cause}",
+            next_step="kill all nodes, and restart them with the original data or a backup",
+        )
+        return
+    for side in assessment.sides:
+        if side.is_emptied and side.service == "writes":
+            impact = f"Earlier writes are missing on {joined(side.nodes)}"
+            cause = "no node with the original data is reachable"
+            yield Finding(
+                "data-lost",
+                impact,
+                cause,
+                side.nodes,
+                subcode="empty-side",
+                summary=f"{impact}: {cause}",
+                next_step="back up the data directories of the other nodes",
+            )
+
+
 def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
     return f"{joined(names, max_names)} restarted together with empty data directories"

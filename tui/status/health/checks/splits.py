@@ -145,7 +145,7 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
         else:
             rejecting += side.nodes
     if assessment.architecture == "masterless":
-        if rejecting or not _has_cut_inside_a_side(assessment):
+        if rejecting or not _can_writes_time_out(assessment):
             yield _quorum_service_finding(assessment, accepting, rejecting)
         yield from _partial_read_findings(assessment)
         yield info_finding("no-arbiter", "No node acts as master")
@@ -168,13 +168,8 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
     )
 
 
-def _has_cut_inside_a_side(assessment: Assessment) -> bool:
-    """Return whether a side has a cut link, so that its size doesn't guarantee a quorum."""
-    for fault in assessment.view.casebook.lives.faults:
-        side = assessment.side_of(fault.subject)
-        if fault.kind == "cut" and side is not None and set(fault.peers).intersection(side.nodes):
-            return True
-    return False
+def _can_writes_time_out(assessment: Assessment) -> bool:
+    return any(side.is_impaired and side.writable for side in assessment.sides)
 
 
 def _quorum_service_finding(
@@ -189,7 +184,7 @@ def _quorum_service_finding(
         operations = "writes"
     subject = f"{with_verb(rejecting, 'rejects', 'reject')} {operations}"
     detail = ""
-    if accepting and not _has_cut_inside_a_side(assessment):
+    if accepting and not _can_writes_time_out(assessment):
         detail = f"but {with_verb(accepting, 'does', 'do', 8)} not"
     return info_finding(
         "split-service",
