@@ -41,6 +41,7 @@ def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
         since=last_read_us,
         short=f"The route failed, so the view is old ({time})",
         outlook="masterless is reconnecting" if failure and failure.retry else "",
+        next_step="restart the command to log in again" if failure and not failure.retry else "",
         subcode=ROUTE_FAILED,
     )
 

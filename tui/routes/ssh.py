@@ -83,11 +83,7 @@ class SshTunnel(SocksTunnel):
         with suppress(RouteError):
             return await self._probe()
         self._check_login_allowed()
-        try:
-            return await self._log_in(None)
-        except RouteError as error:
-            step = "" if error.retry else "; restart the command to log in again"
-            raise RouteError(error.detail + step, retryable=error.retry) from None
+        return await self._log_in(None)
 
     async def _log_in(
         self, show_message: Callable[[str], None] | None, *, has_terminal: bool = False

@@ -86,7 +86,17 @@ def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
 
 def test_json_has_the_documented_keys() -> None:
     report = json.loads(to_json(incidents_at(DEAD)))
-    assert {"at", "open", "reporting", "silent", "forgotten", "incidents", "cause"} == set(report)
+    assert {
+        "at",
+        "open",
+        "reporting",
+        "silent",
+        "forgotten",
+        "incidents",
+        "cause",
+        "impacts",
+        "damage",
+    } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])
     moments = [moment["name"] for moment in report["incidents"][0]["milestones"]]

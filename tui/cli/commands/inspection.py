@@ -21,6 +21,7 @@ from tui.cli.errors import (
     exit_on_error,
 )
 from tui.cli.http_requests import (
+    UNSUPPORTED_SYSTEM_MESSAGE,
     FailoverAddresses,
     cluster_view,
     query_failure_history,
@@ -28,6 +29,8 @@ from tui.cli.http_requests import (
     watch_external_cluster,
 )
 from tui.cli.options import (
+    ADDRESS_HELP,
+    JSON_HELP,
     PLAIN_HELP,
     WHERE,
     add_address_alias,
@@ -49,6 +52,7 @@ from tui.cli.text.layout import output_width
 from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
+    from tui.recording.history import RecordedHistory
     from tui.view.model import ClusterView
 
 
@@ -133,8 +137,30 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "incidents", incidents_command, "List node failures and the stages of their recovery"
     )
-    add_address_argument(command, json=True)
+    command.add_argument(
+        "address",
+        type=_parse_address_or_recording,
+        metavar="ADDRESS",
+        help=f"{ADDRESS_HELP}. It can also be FILE.rec, a recording of any system",
+    )
+    add_address_alias(command)
+    formats = command.add_mutually_exclusive_group()
+    formats.add_argument("--json", action="store_true", help=JSON_HELP)
+    formats.add_argument(
+        "--markdown",
+        action="store_true",
+        help="Print a report for a ticket, with the impact, the observed cause, the stages and a timeline",
+    )
     command.epilog = INCIDENTS_END
+
+
+def _parse_address_or_recording(text: str) -> str | Path:
+    try:
+        return address(text)
+    except argparse.ArgumentTypeError:
+        if "://" not in text and (text.lower().endswith(".rec") or os.path.exists(text)):
+            return Path(text)
+        raise
 
 
 def _parse_node_names(text: str) -> list[str]:
@@ -353,13 +379,49 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def incidents_command(args: argparse.Namespace) -> ExitStatus:
-    from tui.cli.text.incidents import build_incidents_document as incidents_document
-    from tui.cli.text.incidents import incidents_text
+    from tui.cli.text import incidents
     from tui.cli.text.json_text import to_json
 
-    report = incidents_document(*query_failure_history(args.address))
-    print_result(to_json(report) if args.json else incidents_text(report))
-    return EXIT_FAILURE if report.open else EXIT_OK
+    if isinstance(args.address, Path):
+        history, damage = _read_recorded_history(args.address)
+        report = incidents.recorded_incidents_document(history, damage)
+        notes = incidents.missing_history_lines(report)
+    elif "://" in args.address:
+        message = UNSUPPORTED_SYSTEM_MESSAGE.format(args.address.partition("://")[0])
+        step = "Run `record ADDRESS FILE.rec`, and then `incidents FILE.rec`."
+        raise CommandError(f"{message} {step}", EXIT_USAGE)
+    else:
+        failures, now = query_failure_history(args.address)
+        history = incidents.history_of_running_nodes(failures, now)
+        report = incidents.build_incidents_document(failures, now)
+        notes = ["Only a recording shows the impact.", *incidents.missing_history_lines(report)]
+    if getattr(args, "markdown", False):  # Programs of earlier releases build `args` without it.
+        from tui.cli.text.incident_report import incident_report
+
+        print_result(incident_report(history, notes))
+    else:
+        print_result(to_json(report) if args.json else incidents.incidents_text(report))
+    is_open = report.open or any(not impact.ended for impact in report.impacts)
+    return EXIT_FAILURE if is_open else EXIT_OK
+
+
+def _read_recorded_history(path: Path) -> tuple[RecordedHistory, str]:
+    """Return the history in a recording, and a description of any damage to the file."""
+    from tui.cli.progress import ProgressBar
+    from tui.recording.history import read_history
+    from tui.recording.reader import Recording
+
+    bar = ProgressBar("seconds")
+    with _exit_if_unreadable(path), Recording(path) as recording:
+        begin_us = recording.begin_us
+        total_s = (recording.end_us - begin_us) // 10**6 + 1
+        try:
+            history = read_history(
+                recording, lambda now: bar.show((now - begin_us) // 10**6, total_s, "analyzed")
+            )
+        finally:
+            bar.clear()
+        return history, recording.error
 
 
 # --- recordings -----------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import (
@@ -31,8 +32,16 @@ from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
+from tui.recording.history import (
+    Impact,
+    RecordedHistory,
+    merged_impacts,
+    observed_stages,
+    timeline_events,
+)
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
+from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import format_stage_item_count, headline
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
@@ -119,19 +128,55 @@ class IncidentsDocument(Struct, frozen=True):
     """Reason why running nodes cannot rejoin the cluster, such as a mismatched secret. Empty if
     unknown.
     """
+    impacts: list[Impact] = []
+    """The alarms of a recording, oldest first."""
+    damage: str = ""
+    """A description of the part of a recording that couldn't be read."""
 
 
-def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocument:
-    """Build the document for `incidents --json` from the nodes' event history."""
+def _incidents_of(history: FailureHistory) -> list[Incident]:
     log = IncidentLog()
     for fact in history.facts:
         updated = update_incident_log(log, fact)
         log = with_missing_data(log, updated, partial(reported_as_missing, updated.lives))
+    return list(log.incidents)
+
+
+def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
+    """Convert the nodes' event history, which contains no alarms."""
+    view = fold(ClusterView(), history.facts)
+    return RecordedHistory(view, now, _incidents_of(history), events=timeline_events(view))
+
+
+def recorded_incidents_document(history: RecordedHistory, damage: str) -> IncidentsDocument:
+    """Build the document for `incidents FILE.rec --json`."""
+    now = history.end_us
+    documents: list[IncidentDocument] = []
+    for incident in sorted(one_incident_per_node(history.incidents), key=lambda i: i.began):
+        document = _incident_document(incident, now)
+        if engine_info(history.view) is not None:
+            stages = [_stage_document(each, now) for each in observed_stages(history, incident)]
+            document = replace(document, stages=stages)
+        documents.append(document)
+    return IncidentsDocument(
+        at=now,
+        open=sum(document.open for document in documents),
+        reporting=[name for name, node in history.view.nodes.items() if node.reported_at],
+        silent=[],
+        forgotten={},
+        incidents=documents,
+        impacts=history.impacts,
+        damage=damage,
+    )
+
+
+def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocument:
+    """Build the document for `incidents --json` from the nodes' event history."""
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     documents = [
         _incident_document(incident, now)
-        for incident in sorted(one_incident_per_node(log.incidents), key=lambda i: i.began)
+        for incident in sorted(one_incident_per_node(_incidents_of(history)), key=lambda i: i.began)
     ]
     return IncidentsDocument(
         at=now,
@@ -205,13 +250,26 @@ def incidents_text(document: IncidentsDocument) -> list[str]:
             *_timeline_rows(incident),
             "",
         ]
+    if document.impacts:
+        rows = [
+            [format_time(i.began), format_time(i.ended) if i.ended else "still open", i.impact]
+            for i in merged_impacts(document.impacts)
+        ]
+        lines += [*format_table([["from", "until", "impact"], *rows]), ""]
     if not document.incidents:
-        lines.append("No incidents recorded.")
+        lines.append("No node failures recorded." if document.impacts else "No incidents recorded.")
     elif document.open:
         still_open = sum(incident.open for incident in listed)
         lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
     else:
         lines.append(f"{counted(len(listed), 'incident')} recorded, none still open.")
+    if document.incidents and not document.open and not all(i.ended for i in document.impacts):
+        lines.append("An alarm was still active at the end of the recording.")
+    return lines + missing_history_lines(document)
+
+
+def missing_history_lines(document: IncidentsDocument) -> list[str]:
+    lines = [f"Incidents might be missing, because {document.damage}."] if document.damage else []
     lines += [
         f"{name} is not responding, so its event history is not included."
         for name in document.silent

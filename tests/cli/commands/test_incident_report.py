@@ -1,0 +1,94 @@
+"""Tests of `incidents FILE.rec` and `incidents --markdown`."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from cluster.values.findings import ROUTE_FAILED, Finding
+from cluster.values.members import MemberState, NodeId
+from masterless import main
+from tui.cli.text.incident_report import incident_report
+from tui.engines.etcd.adapter import EtcdAdapter
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.recording.history import read_history
+from tui.recording.timeline import FactTimeline
+from tui.sources.poll_facts import PollDiffer
+from tui.view.pack import ChunkFacts
+
+TESTS = Path(__file__).parents[2]
+REDIS = TESTS / "compat/90ce9053/redis.rec"
+START_US, NODE = 1_700_000_000_000_000, NodeId("e1")
+FULL = Finding("writes-refused", "Writes fail", "the disk is full", next_step="use --key=secret")
+
+
+class PolledTimeline(FactTimeline):
+    """One node that is polled once per second, with the given finding in each poll."""
+
+    def __init__(self, *findings: Finding | None) -> None:
+        super().__init__()
+        differ, self._chunk = PollDiffer(1), ChunkFacts([], [])
+        rows = {NODE: PolledNode(NODE, {NODE: PolledState(MemberState.ALIVE)})}
+        for second, finding in enumerate(findings):
+            self.end_us = at = START_US + second * 10**6
+            found = (finding,) if finding else ()
+            facts = differ.diff(Poll(at, 10**6, rows, {}, EtcdAdapter.info, found))
+            self._chunk.facts.extend(facts)
+            self._chunk.seen.extend([at] * len(facts))
+        self.starts, self.times, self.begin_us = [0], [START_US], START_US
+        self.count = len(self._chunk.facts)
+
+    def read_chunk(self, chunk: int) -> ChunkFacts:
+        return self._chunk
+
+
+def test_outages_without_a_failed_node_have_their_own_periods_and_sections() -> None:
+    history = read_history(PolledTimeline(FULL, FULL, *[None] * 5, FULL, FULL, None))
+    periods = [(i.began - START_US, i.ended - START_US, i.began_earlier) for i in history.impacts]
+    assert periods == [(1e6, 2e6, True), (7e6, 9e6, False)]
+    assert incident_report(history, []).count("## Writes fail") == 2
+
+
+def test_report_contains_no_credentials_and_no_markup_from_a_server() -> None:
+    quoted = Finding(
+        "queries-refused", "<b>a|b", "at redis://me:secret@db or serf://db?auth=secret"
+    )
+    login = Finding("nobody-reports", "The route failed", "enter secret", subcode=ROUTE_FAILED)
+    history = read_history(PolledTimeline(None, None, FULL, quoted, login, None))
+    text = "\n".join(incident_report(history, []))
+    assert "secret" not in text
+    assert r"\<b\>a\|b" in text
+
+
+@pytest.mark.parametrize(
+    ("path", "status", "subject"),
+    [(REDIS, 1, "r24702"), (TESTS / "tui/export/elixir.rec", 0, "c@127.0.0.1")],
+    ids=["redis", "erlang"],
+)
+def test_recording_of_an_external_system_lists_its_failure(path, status, subject, capsys) -> None:
+    assert main(["incidents", str(path), "--json"]) == status
+    (incident,) = json.loads(capsys.readouterr().out)["incidents"]
+    assert incident["subject"] == subject
+    assert "hints" not in [stage["name"] for stage in incident["stages"]]
+
+
+@pytest.mark.wording
+def test_failover_report_covers_the_whole_outage(capsys) -> None:
+    main(["incidents", str(REDIS), "--markdown"])
+    lines = capsys.readouterr().out.splitlines()
+    assert "- **Worst impact:** 17:56:24.1 until 17:56:27.6 (3.5 s)" in lines
+    assert "| r24702 | PFAIL | 17:56:26.1 | 0.31 s | done |" in lines
+
+
+@pytest.mark.parametrize(
+    ("argument", "status"),
+    [("missing.rec", 1), (__file__, 1), ("redis://:secret@127.0.0.1:1", 2)],
+    ids=["missing", "other-format", "external"],
+)
+def test_unusable_argument_is_an_error(argument, status, capsys) -> None:
+    assert main(["incidents", argument, "--markdown"]) == status
+    output = capsys.readouterr()
+    assert not output.out
+    assert "secret" not in output.err

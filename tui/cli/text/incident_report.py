@@ -1,0 +1,210 @@
+"""The output of `incidents --markdown`, which is meant to be pasted into a ticket.
+
+Alarms and node failures that overlap form one section. The report omits the cluster's URL and all
+next steps, because they can name users and credential files.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import Incident
+from tui.recording.history import Impact, RecordedHistory, merged_impacts, observed_stages
+from tui.screens.panels.stages import TERMS
+from tui.status.state.system import engine_info, traits_of
+from tui.status.text.incident_summary import fault_label, format_stage_item_count, headline
+from tui.view.format import counted, duration, joined, log_source_label, with_verb
+from tui.view.model import EventLine
+
+GAP_US: Final = 3_000_000
+"""Microseconds between two problems that still belong to one incident."""
+ROWS_MAX: Final = 12
+STAGE_ROWS_MAX: Final = 36
+CAUSES_MAX: Final = 5
+_MARKUP: Final = re.compile(r"[\\`*\[\]<>|~&$]|\b_+|_+\b")
+_CREDENTIALS: Final = re.compile(r"(?<=://)[^\s/@:]*:\S*@|(?<=\S)\?[\w-]+=\S*")
+"""Matches the login and the query of a URL, which a server's message might quote."""
+
+Row = tuple[str, ...]
+
+
+class _Episode(Struct):
+    """Alarms and node failures that overlap in time."""
+
+    began: int
+    ended: int
+    impacts: list[Impact] = []
+    failures: list[Incident] = []
+
+
+def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]:
+    """Return the lines of the report. `notes` are sentences about missing data."""
+    engine = engine_info(history.view)
+    lines = [f"# Incident report: {_escape(engine.engine) if engine else 'masterless'}", ""]
+    scope = f"The report ends at {_date_and_time(history.end_us)}."
+    if engine is not None:
+        scope += " Its times come from polling, so each change happened slightly earlier."
+    lines.append(" ".join([scope, *map(_escape, notes)]))
+    episodes = _episodes(history)
+    for episode in episodes:
+        lines += _section(history, episode)
+    return lines if episodes else [*lines, "", "No incidents recorded."]
+
+
+def _episodes(history: RecordedHistory) -> list[_Episode]:
+    episodes: list[_Episode] = []
+    for item in sorted([*history.impacts, *history.incidents], key=lambda each: each.began):
+        if not episodes or item.began > episodes[-1].ended + GAP_US:
+            episodes.append(_Episode(item.began, item.began))
+        episode = episodes[-1]
+        episode.ended = max(episode.ended, item.ended or history.end_us)
+        if isinstance(item, Impact):
+            episode.impacts.append(item)
+        else:
+            episode.failures.append(item)
+    return episodes
+
+
+def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
+    def worst_first(impact: Impact) -> tuple[int, int]:
+        return impact.rank, impact.began - (impact.ended or history.end_us)
+
+    impacts = sorted(merged_impacts(episode.impacts), key=worst_first)
+    title = impacts[0].impact if impacts else headline(episode.failures[0], history.end_us)
+    is_open = not all(each.ended for each in (*impacts, *episode.failures))
+    began_earlier = any(each.began_earlier and each.began == episode.began for each in impacts)
+    began_earlier |= any((i.subject, i.began) in history.undated for i in episode.failures)
+    length = duration(episode.ended - episode.began)
+    yield from ("", f"## {_escape(title)}", "")
+    yield f"- **Start:** {_date_and_time(episode.began)}{' or earlier' if began_earlier else ''}"
+    yield f"- **End:** {'still open' if is_open else _date_and_time(episode.ended)}"
+    yield f"- **Duration:** {'at least ' if is_open or began_earlier else ''}{length}"
+    worst = [_with_adjacent_alarms(each, impacts, history.end_us) for each in impacts[:1]]
+    for impact in worst:
+        _, start, end, length = _impact_row(impact, history.end_us)
+        period = f"{start} until {end}" if impact.ended else f"since {start}"
+        yield f"- **Worst impact:** {period} ({length})"
+
+    shown = sorted(impacts[:ROWS_MAX], key=lambda each: each.began) + impacts[ROWS_MAX:]
+    rows = [_impact_row(each, history.end_us) for each in shown]
+    yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
+
+    causes = [_failure_text(each) for each in episode.failures[:CAUSES_MAX]]
+    explained = dict.fromkeys(i.cause for i in sorted(episode.impacts, key=worst_first) if i.cause)
+    causes += list(explained)[:CAUSES_MAX]
+    yield from ("", "### Observed cause", "")
+    yield from (f"- {_escape(cause)}" for cause in dict.fromkeys(causes or ["None was observed."]))
+
+    header = "Node", "Stage", "Start", "Duration", "Result"
+    yield from _table("Stages", header, list(_stage_rows(history, episode)), STAGE_ROWS_MAX)
+    timeline = _timeline_rows(history, episode, worst)
+    yield from _table("Timeline", ("Time", "Event"), timeline, len(timeline))
+
+
+def _with_adjacent_alarms(impact: Impact, impacts: Sequence[Impact], end_us: int) -> Impact:
+    """Extend an alarm over those with the same code that directly precede or follow it."""
+    whole = replace(impact)
+    same = sorted((each for each in impacts if each.code == impact.code), key=lambda i: i.began)
+    for each in same:
+        if whole.ended and each.began <= whole.ended <= (each.ended or end_us):
+            whole.ended = each.ended
+    for each in reversed(same):
+        if each.began < whole.began <= (each.ended or end_us):
+            whole.began, whole.began_earlier = each.began, each.began_earlier
+    return whole
+
+
+def _impact_row(impact: Impact, end_us: int) -> Row:
+    start, length = _time(impact.began), duration((impact.ended or end_us) - impact.began)
+    if impact.began_earlier:
+        start += " or earlier"
+    if impact.began_earlier or not impact.ended:
+        length = f"at least {length}"
+    return impact.impact, start, _time(impact.ended) if impact.ended else "still open", length
+
+
+def _failure_text(incident: Incident) -> str:
+    if incident.fault:
+        return f"{joined(incident.subjects)}: {fault_label(incident)} (an injected fault)"
+    if incident.sides:
+        return f"{with_verb(incident.subjects, 'was', 'were')} cut off from the other nodes"
+    return f"{incident.subject} stopped responding"
+
+
+def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
+    titles = dict(traits_of(history.view.nodes).stage_titles)
+    for incident in episode.failures:
+        nodes = joined(incident.subjects)
+        for stage in observed_stages(history, incident):
+            title = titles.get(stage.name) or TERMS[stage.name].title
+            result = format_stage_item_count(stage) or "done"
+            if stage.open or stage.overtaken:
+                result = "running" if stage.open else "cut short"
+            yield nodes, title, *_stage_times(history, stage.began, stage.ended), result
+    for recovery in history.recoveries.values():
+        if episode.began - GAP_US <= recovery.began <= episode.ended:
+            for each in recovery.stages:
+                times = _stage_times(history, each.started_at, each.ended_at)
+                yield recovery.subject, each.label, *times, each.state
+
+
+def _stage_times(history: RecordedHistory, began: int, ended: int) -> tuple[str, str]:
+    if not began:
+        return "", ""
+    if ended == began and engine_info(history.view) is not None:
+        return _time(began), "within one poll"
+    return _time(began), duration(max(0, (ended or history.end_us) - began))
+
+
+def _timeline_rows(history: RecordedHistory, episode: _Episode, worst: list[Impact]) -> list[Row]:
+    """Return the first report of each change, without the middle of a long list."""
+    first_reports: dict[object, EventLine] = {}
+    for event in sorted(history.events, key=lambda each: each.at):
+        if episode.began <= event.at <= episode.ended:
+            failures = sum(each.began <= event.at for each in episode.failures)
+            first_reports.setdefault((event.kind, event.subject or event.text, failures), event)
+    entries = [(e.at, f"{log_source_label(e.node)}: {e.text}") for e in first_reports.values()]
+    for impact in worst:
+        entries.append((impact.began, "The worst impact was first seen"))
+        if impact.ended:
+            entries.append((impact.ended, "The worst impact ended"))
+    rows: list[Row] = [(_time(at), text) for at, text in sorted(entries, key=lambda e: e[0])]
+    if len(rows) <= ROWS_MAX + 1:
+        return rows
+    omitted = "", counted(len(rows) - ROWS_MAX, "more event")
+    return [*rows[: ROWS_MAX // 2], omitted, *rows[-ROWS_MAX // 2 :]]
+
+
+def _table(heading: str, header: Row, rows: Sequence[Row], rows_max: int) -> Iterator[str]:
+    yield from ("", f"### {heading}", "")
+    if not rows:
+        yield "None recorded."
+        return
+    for row in (header, ("---",) * len(header), *rows[:rows_max]):
+        yield f"| {' | '.join(map(_escape, row))} |"
+    if len(rows) > rows_max:
+        yield from ("", f"The table omits {counted(len(rows) - rows_max, 'row')}.")
+
+
+def _escape(text: str) -> str:
+    printable = "".join(filter(str.isprintable, " ".join(text.split())))
+    return _MARKUP.sub(lambda m: "".join(f"\\{c}" for c in m[0]), _CREDENTIALS.sub("", printable))
+
+
+def _moment(time_us: int) -> datetime:
+    return datetime.fromtimestamp(0, UTC) + timedelta(microseconds=time_us)
+
+
+def _time(time_us: int) -> str:
+    moment = _moment(time_us)
+    return f"{moment:%H:%M:%S}.{moment.microsecond // 100_000}"
+
+
+def _date_and_time(time_us: int) -> str:
+    return f"{_moment(time_us):%Y-%m-%d} {_time(time_us)} UTC"

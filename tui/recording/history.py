@@ -1,0 +1,170 @@
+"""Replays a recording to find its node failures, and the period of each alarm.
+
+A view keeps only the current findings and the latest incidents. Many outages, such as a full disk,
+also involve no failed node. The health checks therefore run on the whole recording, step by step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.values.findings import ROUTE_FAILED, Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import NodeRecovery
+from tui.recording.timeline import FactTimeline
+from tui.status.health.findings import assess_health
+from tui.status.health.incidents import down_since_first_poll
+from tui.status.health.table import RANKS, rule_for
+from tui.status.state.observed import time_to_display
+from tui.status.state.system import engine_info, has_suspect_state
+from tui.view.model import ClusterView, EventLine
+
+STEP_US: Final = 250_000
+"""Microseconds between two assessments."""
+CONNECTING_US: Final = 1_000_000
+"""Microseconds at the start of a recording in which the recorder is still finding the nodes."""
+IDLE_US: Final = 30_000_000
+"""Microseconds without a fact after which the findings no longer change."""
+_EVENT_KINDS: Final = (
+    "fault.", "suspect", "dead", "removed", "left", "forgotten", "alive", "rejoined", "follows",
+    "slots", "proc.state",
+)  # fmt: skip
+"""Prefixes of the kinds of event that belong in a timeline. None of them names a key or a value."""
+
+
+class Impact(Struct, kw_only=True):
+    """The period of one alarm. Times are microseconds since the Unix epoch."""
+
+    code: str
+    impact: str
+    cause: str
+    """The latest explanation, which is based on the most evidence."""
+    nodes: tuple[NodeId, ...]
+    began: int
+    ended: int = 0
+    """0 if the alarm was still active at the end of the recording."""
+    began_earlier: bool = False
+    """Whether the alarm was already active at the start of the recording."""
+
+    @property
+    def rank(self) -> int:
+        """The position of the alarm in the table of health checks, which starts with the worst."""
+        return RANKS.get(rule_for(self.code).name, len(RANKS))
+
+
+class RecordedHistory(Struct):
+    """Everything that went wrong during a recording."""
+
+    view: ClusterView
+    """The last view."""
+    end_us: int
+    incidents: list[Incident] = []
+    impacts: list[Impact] = []
+    recoveries: dict[tuple[NodeId, int], NodeRecovery] = {}
+    events: dict[EventLine, None] = {}
+    undated: set[tuple[NodeId, int]] = set()
+    """The subject and the start of each incident whose node was down from the first poll."""
+
+
+def read_history(
+    timeline: FactTimeline, on_progress: Callable[[int], None] = lambda _time_us: None
+) -> RecordedHistory:
+    history = RecordedHistory(ClusterView(), timeline.end_us)
+    active: dict[object, Impact] = {}
+    for step, now in enumerate(_assessment_times(timeline)):
+        view = timeline.view_at(now)
+        alarms = _alarms_by_identity(view, now)
+        for key in active.keys() - alarms.keys():
+            active.pop(key).ended = now
+        for key, alarm in alarms.items():
+            if key not in active:
+                active[key] = Impact(
+                    code=alarm.code,
+                    impact=alarm.impact,
+                    cause="",
+                    nodes=alarm.nodes,
+                    began=now,
+                    began_earlier=step == 0,
+                )
+                history.impacts.append(active[key])
+            # The messages of a login program can contain one-time codes.
+            if alarm.cause and alarm.subcode != ROUTE_FAILED:
+                active[key].cause = alarm.cause
+        _add_view(history, view)
+        on_progress(now)
+    return history
+
+
+def _assessment_times(timeline: FactTimeline) -> Iterator[int]:
+    first = min(max(timeline.first_drawable_seq(), timeline.first + 1), timeline.count)
+    changed_at = max(timeline.fact_and_time_us(first)[1], timeline.begin_us)
+    now, position = changed_at + CONNECTING_US, first
+    while now < timeline.end_us:
+        yield now
+        now += STEP_US
+        if (reached := timeline.seq_at_time(now)) > position:
+            position, changed_at = reached, now
+        elif now - changed_at > IDLE_US:
+            if position >= timeline.count:
+                break
+            now = max(now, timeline.fact_and_time_us(position + 1)[1])
+    yield timeline.end_us
+
+
+def _alarms_by_identity(view: ClusterView, now: int) -> dict[object, Finding]:
+    alarms = assess_health(view, time_to_display(view, now)).alarms
+    return {(alarm.code, alarm.subcode, alarm.nodes): alarm for alarm in alarms}
+
+
+def timeline_events(view: ClusterView) -> dict[EventLine, None]:
+    return dict.fromkeys(event for event in view.events if event.kind.startswith(_EVENT_KINDS))
+
+
+def _add_view(history: RecordedHistory, view: ClusterView) -> None:
+    if view.incidents is not history.view.incidents:
+        oldest = min((each.began for each in view.incidents if each.ended), default=0)
+        current = {(each.subject, each.began) for each in view.incidents}
+        ended = (each for each in history.incidents if each.ended and each.began <= oldest)
+        dropped = [each for each in ended if (each.subject, each.began) not in current]
+        history.incidents = [*dropped, *view.incidents]
+        undated = (each for each in view.incidents if down_since_first_poll(view, each))
+        history.undated.update((each.subject, each.began) for each in undated)
+    for recovery in view.observed.recoveries:
+        history.recoveries[recovery.subject, recovery.began] = recovery
+    if view.events is not history.view.events:
+        history.events |= timeline_events(view)
+    history.view = view
+
+
+def merged_impacts(impacts: Sequence[Impact]) -> list[Impact]:
+    """Join consecutive alarms that would be printed alike, because only their diagnosis changed."""
+    merged: list[Impact] = []
+    latest: dict[str, Impact] = {}
+    for impact in impacts:
+        previous = latest.get(impact.impact)
+        if previous is not None and previous.ended == impact.began:
+            previous.ended = impact.ended
+        else:
+            latest[impact.impact] = replace(impact)
+            merged.append(latest[impact.impact])
+    return merged
+
+
+def observed_stages(history: RecordedHistory, incident: Incident) -> list[IncidentStage]:
+    """Return the stages that have begun, without those that the system doesn't have."""
+    hidden: set[str] = set()
+    if engine_info(history.view) is not None:
+        hidden |= {"hints", "rebuilt", "returned", "trees clean"}
+    if not has_suspect_state(history.view):
+        hidden.add("suspected")
+    if (incident.subject, incident.began) in history.undated:
+        hidden |= {"silent", "suspected", "dead"}
+    stages = (each for each in incident.stages if each.name not in hidden)
+    return sorted(
+        (each for each in stages if each.began and not each.skipped), key=lambda s: s.began
+    )
