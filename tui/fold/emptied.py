@@ -48,8 +48,8 @@ def is_emptied(node: NodeView, report: PulseReported, nodes: Mapping[NodeId, Nod
     if node.architecture != "primary" and master is not None and master.rule.leads:
         # A follower replaces its own data when it requests a full copy from the master.
         return master.emptied and (node.emptied or "survey" in report.sent)
-    if node.architecture in ("failover", "majority"):
-        return node.emptied  # Only a master can restore the data.
+    if node.architecture == "failover":
+        return node.emptied  # A new master takes no data from its peers.
     return node.emptied and not _reaches_informed_peer(node, nodes)
 
 

@@ -83,7 +83,7 @@ class Side(Struct, frozen=True, kw_only=True):
     is_impaired: bool
     """Whether requests can time out even for readable and writable partitions."""
     is_emptied: bool
-    """Whether all nodes of this side lost their data, and behave as a new cluster."""
+    """Whether this side has lost its data, and behaves as a new cluster."""
 
     @property
     def hints(self) -> int:
@@ -324,6 +324,11 @@ def _assess_side(
         elif master is not None:
             access = _master_access(view, ring, holders, storing, service)
 
+    is_emptied = all(view.nodes[name].emptied for name in nodes)
+    if master is not None and view.nodes[master].emptied and architecture_of(view) != "primary":
+        is_emptied = True  # The master serves every read from its own disk.
+        access = access._replace(readable=NO_PARTITIONS)
+
     hints = Counter[NodeId]()
     for name in nodes:
         for pending in view.nodes[name].hints:
@@ -342,7 +347,7 @@ def _assess_side(
         hints_by_target=dict(hints),
         has_fallback=access.has_fallback,
         is_impaired=_has_cut_link(view, nodes) or _waits_for_absent_node(view, now, nodes, ring),
-        is_emptied=all(view.nodes[name].emptied for name in nodes),
+        is_emptied=is_emptied,
     )
 
 

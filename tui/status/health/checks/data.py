@@ -117,7 +117,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
     for side in assessment.sides:
         if side.is_emptied and side.service == "writes":
             impact = f"Earlier writes are missing on {joined(side.nodes)}"
-            cause = "no node with the original data is reachable"
+            cause = "reads use disks that started empty"
             yield Finding(
                 "data-lost",
                 impact,
@@ -125,7 +125,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
                 side.nodes,
                 subcode="empty-side",
                 summary=f"{impact}: {cause}",
-                next_step="back up the data directories of the other nodes",
+                next_step="back up the data directories that weren't replaced",
             )
 
 
