@@ -60,6 +60,7 @@ def test_corruption_detected_during_a_read_is_not_reported_as_absence(
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("seed", SLOW)
 def test_majority_is_linearizable_on_many_more_seeds(seed: int) -> None:
     check(seed)

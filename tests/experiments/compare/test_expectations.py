@@ -39,6 +39,7 @@ def test_an_expectation_is_met_on_some_seeds(expectation: Expectation) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("expectation", EXPECTATIONS, ids=lambda expectation: expectation.name)
 def test_an_expectation_is_met_on_many_seeds(expectation: Expectation) -> None:

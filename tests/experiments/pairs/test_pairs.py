@@ -63,6 +63,7 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("name", PAIR_NAMES)
 @pytest.mark.parametrize("number", range(3))
 def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -> None:
