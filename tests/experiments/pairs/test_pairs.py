@@ -70,6 +70,12 @@ def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -
     judged(run_experiment(name, 100 + number))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["one-queue", "three-queues", "full-mesh"])
+def test_the_claims_of_a_pair_without_its_own_test_hold(name: str) -> None:
+    judged(run_experiment(name, 100))
+
+
 # --- failure detection -------------------------------------------------------------------------
 
 
