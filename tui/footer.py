@@ -122,6 +122,12 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
     if screen == "key" and engine_info(scene.view) is not None:
         return arrows * (len(scene.inspection.offered) > 1)
+    follow = FooterAction("←→", ("follow a name", "follow"), ("left", "right"), 1)
+    if screen == "flow" and scene.view.application.has_traffic:
+        traffic = arrows[0]._replace(labels=("traffic",))
+        return [traffic, follow] if observed.processes else [traffic]
+    if screen == "rooms" and observed.processes:
+        return [*arrows, follow]
     if (screen == "flow" and observed.links) or shows_nodes:
         return [FooterAction("↑↓", ("node",), ("previous_node", "next_node"), rank)]
     labels = _HORIZONTAL.get(screen)
@@ -137,6 +143,8 @@ def _shortcut_priorities(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     a priority. If the footer is too narrow, the shortcuts with the highest numbers are dropped.
     """
     time: dict[Action, int] = {"previous_mark": 3, "slower": 5, "step_back": 6}
+    if screen == "flow" and scene.view.application.has_traffic:
+        return {"filter": 1, "start": 1, "freeze": 2, "replay": 2, **time}
     if screen == "flow" and not scene.view.observed.links:
         scaled: dict[Action, int] = (
             {"turn": 3, "gossip": 3} if scene.story_selection.true_scale else {}

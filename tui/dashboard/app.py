@@ -112,11 +112,12 @@ class MasterlessApp(FullScreenApp):
         self._saver = CaptureSaver(state.show_notice)
         self.shortcuts = Shortcuts(
             self, options, state, feed, keys, faults, self.pointer, self.command_line, self.compare,
-            self._saver, self._widget.screenshot_svg,
+            self._saver, self._screenshot_without_payloads,
         )  # fmt: skip
         self._pacer = FramePacer(state, feed, options.on_view)
         self._lesson_list: LessonList | None = None
         """The list of lessons, while it is open."""
+        self._payloads: Mapping[int, str] = {} if options.remote else options.payloads
         self._begin = begin
         self._source: asyncio.Task[None] | None = None
         self._leaving: asyncio.Task[None] | None = None
@@ -227,13 +228,25 @@ class MasterlessApp(FullScreenApp):
             term=selection.term,
             ring=selection.ring,
             group=selection.group,
+            followed_process=selection.followed_process,
+            traffic_row=selection.traffic_row,
             tutorial=self.options.tutorial,
             has_logs=self.options.read_log is not None,
             finished_operations=self.keys.operations.finished,
             quorums=self.keys.quorums,
             can_step=self.steps.source is not None,
             stepping=self.steps.view,
+            payloads=self._payloads,
         )
+
+    def _screenshot_without_payloads(self, title: str) -> str:
+        payloads, self._payloads = self._payloads, {}
+        try:
+            if payloads:
+                self.paint(self.feed.live_time())
+            return self._widget.screenshot_svg(title)
+        finally:
+            self._payloads = payloads
 
     def displayed_scene(self) -> Scene:
         """Return the displayed scene, which is either live or at the playback position."""

@@ -18,6 +18,15 @@ from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
+from tui.screens.observed.following import (
+    PROCESS_TARGET,
+    TRAFFIC_TARGET,
+    adjacent_name,
+    adjacent_story,
+    adjacent_traffic,
+    click_target,
+    matching_traffic,
+)
 from tui.status.details.applications import adjacent_application
 from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
 from tui.status.details.room_lanes import adjacent_room
@@ -29,6 +38,8 @@ from tui.status.stories.story_selection import (
     apply_trace_click,
     apply_trace_shortcut,
 )
+from tui.status.stories.traffic_ranking import TrafficKey
+from tui.view.application import ProcessName
 from tui.view.model import ClusterView
 
 _TAB_ACTIONS: Final[tuple[Action, ...]] = tuple(TAB_DIGITS)
@@ -65,13 +76,25 @@ class Selection(Struct, frozen=True):
     """The index of the first group that the Members tab shows."""
     log: bool = False
     """Whether the log of the selected node is open."""
+    followed_process: ProcessName | None = None
+    traffic_row: TrafficKey | None = None
+    """The selected row of an application's traffic table."""
 
 
 def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
     """Return the navigation state that results from a keyboard shortcut. Unrelated shortcuts leave
     the state unchanged.
     """
-    has_stories = selection.screen == "flow" and not (view.observed.links or selection.log)
+    if (moved := _apply_application_shortcut(selection, action, view, now)) is not None:
+        return moved
+    return _apply_general_shortcut(selection, action, view, now)
+
+
+def _apply_general_shortcut(
+    selection: Selection, action: Action, view: ClusterView, now: int
+) -> Selection:
+    is_external = bool(view.observed.links) or view.application.has_traffic
+    has_stories = selection.screen == "flow" and not (is_external or selection.log)
     closes_overlay = action == "back" and (selection.help or selection.filter)
     is_for_trace = has_stories and not closes_overlay
     if is_for_trace and (trace := apply_trace_shortcut(selection.look, action, view, now)):
@@ -104,6 +127,31 @@ def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now:
             return _selection_after_escape(selection)
         case _:
             return selection
+
+
+def _apply_application_shortcut(
+    selection: Selection, action: Action, view: ClusterView, now: int
+) -> Selection | None:
+    """Follow another process or select other traffic. Return None for unrelated shortcuts."""
+    if selection.log or selection.help:
+        return None
+    on_messages = selection.screen == "flow" and view.application.has_traffic
+    on_processes = selection.screen == "rooms" and bool(view.observed.processes)
+    step = 1 if action in ("right", "next_node") else -1
+    if on_messages and action in ("next_node", "previous_node"):
+        row = adjacent_traffic(view, selection.filter, selection.traffic_row, step)
+        return replace(selection, traffic_row=row)
+    if on_messages and action == "back" and selection.traffic_row is not None:
+        return replace(selection, traffic_row=None)
+    if not (on_messages or on_processes):
+        return None
+    if action in ("right", "left"):
+        adjacent = adjacent_story if on_messages else adjacent_name
+        name = adjacent(view, now, selection.filter, selection.followed_process, step)
+        return replace(selection, followed_process=name, traffic_row=None, scroll=0)
+    if action == "back" and selection.followed_process is not None and not selection.filter:
+        return replace(selection, followed_process=None)
+    return None
 
 
 def _toggle_help_or_log(selection: Selection, action: Action, view: ClusterView) -> Selection:
@@ -163,6 +211,13 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     """
     if (trace := apply_trace_click(selection.look, target, view)) is not None:
         return replace(selection, look=trace)
+    if target.startswith(PROCESS_TARGET):
+        registry, _, process = target.removeprefix(PROCESS_TARGET).partition("\n")
+        return replace(selection, followed_process=(registry, process), traffic_row=None)
+    if target.startswith(TRAFFIC_TARGET):
+        keys = (row.key for row in matching_traffic(view, ""))
+        key = next((key for key in keys if click_target(TRAFFIC_TARGET, key) == target), None)
+        return replace(selection, traffic_row=None if key == selection.traffic_row else key)
     if target.startswith(APPLICATION):
         return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
     if target.startswith(ROOM):

@@ -89,6 +89,8 @@ class ClusterDiagram(NamedTuple):
     glyphs: GlyphSet = "braille"
     colour: bool = True
     second_pin: RingMarker | None = None
+    tag_width: int = 0
+    """The width that the nodes should have for their tags, if there is room."""
 
 
 @lru_cache(maxsize=16)
@@ -273,7 +275,9 @@ class _ClusterPainter:
         positions.
         """
         boxes = circle_layout(
-            self.arena, max((text_width(node.label) for node in self.nodes), default=0)
+            self.arena,
+            max((text_width(node.label) for node in self.nodes), default=0),
+            self.drawing.tag_width,
         )
         if boxes is not None:
             for node, box in zip(self.nodes, boxes, strict=True):

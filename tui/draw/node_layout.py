@@ -106,7 +106,7 @@ def netsplit_dividers(area: LayoutArea) -> tuple[Box, ...]:
 
 
 @lru_cache(maxsize=16)
-def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
+def circle_layout(area: LayoutArea, label_width: int, tag_width: int = 0) -> tuple[Box, ...] | None:
     """Return a box for every node on the circle, or None if the boxes don't fit without
     overlapping.
     """
@@ -124,6 +124,9 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
         sizes.insert(0, (max(8, label_width + 4), 3))
     if count <= _TALL_NODES_MAX and area.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
+    if count <= _TALL_NODES_MAX and tag_width:
+        widths = range(max(tag_width, label_width + 2), max(8, label_width + 2) - 1, -1)
+        sizes = [*((width, 3) for width in widths), sizes[-1]]
     layouts = (_place_boxes_on_circle(area, turns, width, height) for width, height in sizes)
     return next(
         (_separate_touching_boxes(area, boxes) for boxes in layouts if boxes is not None), None

@@ -41,6 +41,7 @@ from tui.cli.output import print_result, say, warn
 from tui.cli.text.json_text import to_json
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import skipped_text
+from tui.status.state.process_ends import ends_since
 from tui.view.format import counted, joined
 
 SETTLE_TIMEOUT_S: Final = 30.0
@@ -213,7 +214,10 @@ class FaultTest:
         if self._data is not None:
             if self._data.workload.reads_back:
                 warn(f"Reading the writes back, with {self._timeout_s:g} s to converge…")
-            self._report_audit(await self._data.audit(fault))
+            timeline = self._timeline
+            began = timeline.began + round(self._current_fault[0].second * 1e6)
+            result = await self._data.audit(fault, lambda: ends_since(timeline.view, began))
+            self._report_audit(result)
         for children in await self._watcher.count_children(fault, self._timeout_s):
             self._timeline.emit_event("multiplied", describe_multiplied(children), clock.now())
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -13,6 +14,7 @@ from cluster.lab.beam.workload.runner import Workload
 from cluster.lab.beam.workload.trial import try_workload
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteState
+from tui.status.state.process_ends import EndKind, ProcessEnd, describe_end
 from tui.view.format import counted, joined
 
 WRITING_BEFORE_FAULT_S: Final = 1.5
@@ -33,6 +35,21 @@ class FailedWrites(Struct, frozen=True):
     last_second: float
 
 
+class EndedProcess(Struct, frozen=True):
+    """A named process that ended in a fault that lost writes. It didn't necessarily hold them."""
+
+    registry: str
+    name: str
+    node: NodeId
+    second: float
+    how: EndKind
+    reason: str
+    signal: str
+    signal_from: str
+    restarted_on: tuple[NodeId, ...]
+    text: str
+
+
 class FaultResult(Struct, frozen=True):
     """A `FaultAudit` with the times of the timeline."""
 
@@ -46,6 +63,7 @@ class FaultResult(Struct, frozen=True):
     spans: list[FailedWrites]
     example_ids: tuple[int, ...]
     not_serving: tuple[NodeId, ...]
+    ended_processes: list[EndedProcess] = []
 
     @property
     def occasion(self) -> str:
@@ -101,8 +119,24 @@ class WorkloadResult(Struct, frozen=True):
         return gaps
 
 
-def fault_result(audit: FaultAudit, began: int) -> FaultResult:
-    """Convert the times of an audit to seconds since `began`."""
+def _ended_process(end: ProcessEnd, began: int) -> EndedProcess:
+    process = end.life.process
+    return EndedProcess(
+        process.registry,
+        process.name,
+        process.node,
+        second=round((end.at - began) / 1e6, 1),
+        how=end.how,
+        reason=end.reason,
+        signal=end.signal.message.tag if end.signal else "",
+        signal_from=end.signal_sender,
+        restarted_on=end.restarted_on,
+        text=describe_end(end),
+    )
+
+
+def fault_result(audit: FaultAudit, began: int, ends: Sequence[ProcessEnd] = ()) -> FaultResult:
+    """Convert the times of an audit to seconds since `began`. `ends` matter only after a loss."""
     spans = [
         FailedWrites(
             span.state,
@@ -113,7 +147,8 @@ def fault_result(audit: FaultAudit, began: int) -> FaultResult:
         )
         for span in audit.spans
     ]
-    return FaultResult(**(asdict(audit) | {"spans": spans}))
+    ended = [_ended_process(end, began) for end in ends] if audit.lost else []
+    return FaultResult(**(asdict(audit) | {"spans": spans, "ended_processes": ended}))
 
 
 class DataCheck:
@@ -133,10 +168,11 @@ class DataCheck:
         audit = await try_workload(self.workload, self._timeout_s)
         return self._record(audit)
 
-    async def audit(self, fault: str) -> FaultResult:
+    async def audit(self, fault: str, find_ends: Callable[[], Sequence[ProcessEnd]]) -> FaultResult:
         not_serving = await self.workload.wait_until_serving(self._serving_timeout_s)
         await self.workload.suspend_writes()
-        return self._record(await self.workload.audit(fault, self._timeout_s, not_serving))
+        audit = await self.workload.audit(fault, self._timeout_s, not_serving)
+        return self._record(audit, find_ends())
 
     async def resume(self) -> None:
         """Write again, so that the next fault meets writes that haven't been replicated yet."""
@@ -160,6 +196,6 @@ class DataCheck:
             faults=self._faults,
         )
 
-    def _record(self, audit: FaultAudit) -> FaultResult:
-        self._faults.append(fault_result(audit, self._began))
+    def _record(self, audit: FaultAudit, ends: Sequence[ProcessEnd] = ()) -> FaultResult:
+        self._faults.append(fault_result(audit, self._began, ends))
         return self._faults[-1]

@@ -14,6 +14,7 @@ from tui.cli.mix.timeline import NAMES_SHOWN, MissingProcess, ProcessOutage, Tim
 from tui.view.format import capitalized, counted
 
 SPANS_SHOWN: Final = 3
+ENDED_SHOWN: Final = 10
 ERROR_WIDTH: Final = 240
 EXAMPLE_WORKLOAD: Final = """\
 defmodule Workload do
@@ -166,11 +167,24 @@ def _fault_lines(fault: FaultResult) -> Iterator[str]:
     yield from _span_lines(fault)
     if fault.example_ids:
         yield f"  Example IDs: {', '.join(map(str, fault.example_ids[:NAMES_SHOWN]))}"
+    if fault.lost and fault.fault:
+        yield from _ended_process_lines(fault)
     write_errors = [(each.node, each.write_error) for each in fault.nodes if each.write_error]
     read_errors = [(each.node, each.read_error) for each in fault.nodes if each.read_error]
     for node, error in write_errors[:1] + read_errors[:1]:
         shortened = error if len(error) <= ERROR_WIDTH else f"{error[:ERROR_WIDTH]}…"
         yield f"  Last error on {node}: {shortened}"
+
+
+def _ended_process_lines(fault: FaultResult) -> Iterator[str]:
+    if not fault.ended_processes:
+        yield "  No process with a :global or Horde name was seen to end in this fault."
+        return
+    yield "  Named processes that ended or restarted in this fault:"
+    for process in fault.ended_processes[:ENDED_SHOWN]:
+        yield f"  {process.second:6.1f} s  {process.text}"
+    if (omitted := len(fault.ended_processes) - ENDED_SHOWN) > 0:
+        yield f"    --json lists {counted(omitted, 'more process', 'more processes')}."
 
 
 def _span_lines(fault: FaultResult) -> Iterator[str]:

@@ -13,6 +13,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.messages.application_screen import paint_application_screen
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
@@ -59,7 +60,10 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     saved = update_saved_traces(scene.story_selection, scene.view, scene.now, scene.followed_key)
     scene = replace(scene, story_selection=saved)
     story = displayed_trace(scene.view, scene.now, saved)
-    if scene.view.observed.links:
+    if scene.view.application.has_traffic:
+        story = None
+        paint_application_screen(frame, scene, box)
+    elif scene.view.observed.links:
         story = None
         paint_traffic_screen(frame, scene, box)
     elif story is None and scene.story_selection.only is not None:

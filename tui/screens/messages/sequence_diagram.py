@@ -28,6 +28,7 @@ from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.stories.story_selection import ROW_TARGET
 from tui.view.format import abbreviate_name, abbreviate_names
+from tui.view.text_width import text_width
 
 LANE_GAP_MIN: Final = 8
 LANE_GAP_MAX: Final = 26
@@ -48,6 +49,8 @@ class Lifeline(NamedTuple):
     glyph: str = ""
     side: int = 0
     """The side of a network split. A wall is drawn where it changes."""
+    label: str = ""
+    """The text of the heading, if it isn't the name."""
 
 
 def choose_lifelines(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[Lifeline, ...]:
@@ -118,6 +121,10 @@ class DiagramStyle(NamedTuple):
     ascii: bool = False
     stepping: bool = False
     """Whether to always draw the roles, and to put a label beside an arrow that is too short for it."""
+    times: tuple[str, ...] = ()
+    """A text for the margin of each row, for a diagram that isn't `detailed`."""
+    long_labels: bool = False
+    """Whether to spread the lifelines over the whole width."""
 
 
 def paint_diagram(
@@ -128,7 +135,7 @@ def paint_diagram(
     style: DiagramStyle,
 ) -> OmittedCount:
     """Draw the diagram in `box`, and return the number of rows that were left out."""
-    margin = TIME_COLUMNS if style.detailed else 0
+    margin = TIME_COLUMNS if style.detailed else max(map(len, style.times), default=0)
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
     names = {lane.name for lane in lifelines}
     indexes = [i for i, row in enumerate(diagram.rows) if {row.source, row.target} <= names]
@@ -136,7 +143,7 @@ def paint_diagram(
         return len(diagram.rows)
     has_room = style.detailed and area.height > len(indexes) + 1
     with_roles = bool(diagram.roles) and (has_room or style.stepping)
-    columns, gap = _lifeline_columns_and_gap(area, lifelines, wide_margins=style.detailed)
+    columns, gap = _lifeline_columns_and_gap(area, lifelines, style)
     header = area.y + (1 if with_roles else 0)
     if with_roles:
         _paint_node_roles(frame, area, diagram, columns, gap)
@@ -158,6 +165,8 @@ def paint_diagram(
             offset = row.fact.at - diagram.rows[0].fact.at
             _paint_time_offset(frame, box, line, offset, selected=index == style.selected)
             frame.add_hitbox(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
+        elif style.times:
+            frame.text(box.x, line, style.times[index], "muted")
         if index == style.selected:
             top = max(y, line - 1) if row.is_arrow else line
             highlight_box(frame, Box(box.x, top, box.width, line - top + 1))
@@ -174,14 +183,15 @@ def highlight_box(frame: Frame, box: Box) -> None:
 
 
 def _lifeline_columns_and_gap(
-    area: Box, lanes: Sequence[Lifeline], *, wide_margins: bool
+    area: Box, lanes: Sequence[Lifeline], style: DiagramStyle
 ) -> tuple[dict[NodeId, int], int]:
     """Return the column of each lifeline, and the distance between two of them."""
     spaces = len(lanes) - 1
-    longest = max(len(lane.name or "client") for lane in lanes)
-    edge = max(6 if wide_margins else 0, longest // 2 + 1)
+    longest = max(len(lane.label or lane.name or "client") for lane in lanes)
+    edge = max(6 if style.detailed else 0, longest // 2 + 1)
     edge = max(2, min(edge, area.width // (2 * len(lanes)), (area.width - spaces * LANE_GAP_MIN) // 2))  # fmt: skip
-    gap = min(LANE_GAP_MAX, (area.width - 2 * edge) // spaces if spaces else area.width)
+    gap_max = area.width if style.long_labels else LANE_GAP_MAX
+    gap = min(gap_max, (area.width - 2 * edge) // spaces if spaces else area.width)
     left = area.x + (area.width - spaces * gap) // 2
     return {lane.name: left + place * gap for place, lane in enumerate(lanes)}, gap
 
@@ -207,15 +217,16 @@ def _paint_node_roles(
 def _paint_lifelines(
     frame: Frame, area: Box, lanes: Sequence[Lifeline], style: DiagramStyle
 ) -> None:
-    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_margins=style.detailed)
+    columns, gap = _lifeline_columns_and_gap(area, lanes, style)
     room = max(2, gap - 4)
-    names = abbreviate_names([lane.name for lane in lanes if lane.name], room)
+    names = abbreviate_names([lane.label or lane.name for lane in lanes if lane.name], room)
     for lane in lanes:
         x = columns[lane.name]
         if lane.state == "client":
             label = " client " if gap > LANE_GAP_MIN + 1 else "client"
         else:
-            label = f" {lane.glyph}{names.get(lane.name) or abbreviate_name(lane.name, room)} "
+            name = lane.label or lane.name
+            label = f" {lane.glyph}{names.get(name) or abbreviate_name(name, room)} "
         left = _centered_label_x(area, x, len(label))
         match lane.state:
             case "client" | "up":
@@ -299,19 +310,21 @@ def _paint_arrow(
     if label_above:
         room = area.right - start - 2 if rightwards else start - area.x - 1
         label = first_fitting(row.labels, min(room, max(length, 2 * LANE_GAP_MAX // 3) + 8))
-        x = start + 1 if rightwards else start - len(label) - 2
+        x = start + 1 if rightwards else start - text_width(label) - 2
         frame.text(x, y - 1, f" {label} "[: area.right - x], text_role, bold=bold)
         return
     # A single word is readable without padding.
-    label = next((each for each in row.labels if len(each) + 3 * (" " in each) <= length), "")
+    label = next(
+        (each for each in row.labels if text_width(each) + 3 * (" " in each) <= length), ""
+    )
     if not label and style.stepping:
         label, after = f" {row.labels[-1]} ", max(start, end) + 1
         x = after if after + len(label) <= area.right else min(start, end) - len(label)
         frame.text(x, y, label, text_role, bold=bold)
         return
-    if label and len(label) + 2 <= length:
+    if label and text_width(label) + 2 <= length:
         label = f" {label} "
-    frame.text(left + (length - len(label)) // 2, y, label, text_role, bold=bold)
+    frame.text(left + (length - text_width(label)) // 2, y, label, text_role, bold=bold)
 
 
 def _paint_lifeline_note(
@@ -320,7 +333,7 @@ def _paint_lifeline_note(
     label = first_fitting(row.labels, area.width - 2)
     if not label:
         return
-    x = _centered_label_x(area, column, len(label) + 2)
+    x = _centered_label_x(area, column, text_width(label) + 2)
     if dimmed:
         frame.text(x, y, f" {label} ", "faint")
     elif row.shape == "decision":

@@ -26,6 +26,12 @@ from tui.draw.ring_band import Arc, RingSegment, legend_swatch, segment_label_bo
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
+from tui.screens.observed.process_tags import (
+    followed_process_legend,
+    name_counts,
+    process_badges,
+    story_arrows,
+)
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     SELECTED_MARK,
@@ -87,6 +93,8 @@ def paint_cluster_panel(
     ring = ring_to_display(scene.view, scene.now, scene.ring)
     if ring is not None:
         paint_named_ring(frame, scene, box, ring, tab, _busiest_link_arrows(scene))
+    elif scene.view.observed.processes or scene.view.application.lives:
+        _paint_process_owners(frame, scene, box, tab)
     elif scene.view.observed.links:
         summary, arrows = summarise_cluster(scene), _busiest_link_arrows(scene)
         paint_border(
@@ -99,6 +107,24 @@ def paint_cluster_panel(
         paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, None, arrows=arrows)
     else:
         paint_ring_panel(frame, scene, box, tab)
+
+
+def _paint_process_owners(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None) -> None:
+    """Draw the nodes with their numbers of names, and tag those that run the followed process."""
+    summary = summarise_cluster(scene)._replace(
+        subtitles=["who runs what"], shares=tuple(name_counts(scene).items())
+    )
+    legend = followed_process_legend(scene, box.width)
+    if scene.view.application.messages and scene.selected is None:
+        arrows = story_arrows(scene)
+    else:
+        arrows = _busiest_link_arrows(scene)
+        legend += _arrow_legend(arrows)
+    paint_border(frame, box, summary, legend + diagram_legend(scene, summary, None, box), tab)
+    badges = process_badges(scene)
+    paint_cluster_diagram(
+        frame, scene, box.inset(1, 1), summary, None, arrows=arrows, badges=badges
+    )
 
 
 def is_diagram_worth_showing(scene: Scene) -> bool:
@@ -253,6 +279,8 @@ def paint_named_ring(
     segments, note = _ring_segments_and_legend(layout, scene.selected)
     entries += [note] * bool(segment_label_boxes(inner.width, inner.height, segments))
     entries += [*_arrow_legend(arrows), [("%", "title"), (" owned", "muted")]]
+    if highlighted_key_placement(scene, layout) is None:
+        entries += followed_process_legend(scene, box.width)
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
         drawing = _build_ring_drawing(scene, layout, state, inner, arrows)
@@ -272,6 +300,7 @@ def _build_ring_drawing(
     labels = diagram_node_labels(scene, box)
     boxes = node_boxes(scene, nodes, labels, None, number_replicas=False)
     idle = out_of_service_nodes(scene.view)
+    names, badges = name_counts(scene), process_badges(scene)
 
     def annotate_node_box(node: NodeBox) -> NodeBox:
         if not nodes.states.keys().isdisjoint(owned):
@@ -280,7 +309,9 @@ def _build_ring_drawing(
             node = node._replace(condition="doubtful")
         if marked is not None and node.name in marked.owners and node.condition != "down":
             node = node._replace(tags=(NodeBadge(KEY_MARK, (layout.terms.replica,), "accent"),))
-        return node
+        if marked is None and node.name in badges:
+            node = node._replace(tags=(badges[NodeId(node.name)],))
+        return node._replace(caption=node.caption or names.get(NodeId(node.name), ""))
 
     lit = _owned_arc_indexes(layout, scene.selected) if scene.selected in owned else None
     arcs, _ = ring_arcs_and_has_highlight(

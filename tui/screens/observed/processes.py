@@ -7,10 +7,13 @@ from typing import Final
 
 from cluster.values.members import natural_sort_key
 from cluster.values.observed import NamedProcess
+from tui.draw.cluster_drawing import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.observed.ended import ended_panel_height, paint_ended_panel
+from tui.screens.observed.following import PROCESS_TARGET, click_target, followed_in
 from tui.screens.observed.table import Column, paint_table
 from tui.screens.panels.parts import (
     hidden_rows_text,
@@ -30,6 +33,8 @@ def paint_processes_screen(frame: Frame, scene: Scene, body: Box) -> None:
     listing = list_named_processes(scene.view, scene.now)
     rows = min(len(scene.view.nodes), _COUNT_ROWS_MAX, body.height // 3 - 1) + 3
     counts, table = body.split_top(rows if body.height >= 14 else 0)
+    ended, table = table.split_top(min(ended_panel_height(scene), table.height // 2))
+    paint_ended_panel(frame, scene, ended)
     _paint_counts_per_node(frame, scene, counts, listing)
     _paint_process_list(frame, scene, table, listing)
 
@@ -78,6 +83,10 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     rows = max(0, box.height - 3)
     frame.scroll_max = max(0, len(matching) - rows)
     start = min(scene.scroll, frame.scroll_max)
+    followed = followed_in(scene)
+    names = [(process.registry, process.name) for process in matching]
+    if not scene.scroll and scene.followed_process is not None and followed in names:
+        start = max(0, names.index(followed) - rows + 1)
     shown = matching[start : start + rows]
     notes = [hidden_rows_text(len(matching), len(processes.processes))]
     if frame.scroll_max:
@@ -95,6 +104,11 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
         status_role="bad" if twice else "good",
         legend=dim_legend_entries(*notes),
     )
+
+    for y, name in enumerate(names[start : start + rows], start=inner.y + 1):
+        frame.add_hitbox(inner.x, y, inner.width, 1, click_target(PROCESS_TARGET, name))
+        if name == followed:
+            frame.text(inner.x - 1, y, KEY_MARK, "accent", bold=True)
 
     def state_cell(process: NamedProcess) -> StyledSpan:
         if process.node in processes.stale:

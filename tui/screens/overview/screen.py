@@ -14,11 +14,14 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.keys import has_cut_links
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
+from tui.screens.messages.application_story import paint_application_panel
 from tui.screens.messages.sequence_panel import paint_messages_panel
+from tui.screens.observed.ended import ended_panel_height, paint_ended_panel
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
@@ -28,7 +31,9 @@ from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_p
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.status.health.findings import assess_health
-from tui.status.state.system import reports_metric
+from tui.status.state.client_writes import AUDIT_SUBCODES
+from tui.status.state.process_ends import is_responding
+from tui.status.state.system import has_left, reports_metric
 
 PanelPainter = Callable[[Frame, Scene, Box], None]
 PlacedPanel = tuple[PanelPainter, Box]
@@ -68,6 +73,8 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if scene.view.clients.source and clients_rows >= _CLIENTS_MIN_ROWS:
         body, clients = body.split_bottom(clients_rows)
         panels.append((paint_clients_panel, clients))
+    if scene.view.application.has_traffic and body.height >= _MESSAGES_MIN_ROWS:
+        return panels + _arrange_application_panels(scene, body)
     if not is_diagram_worth_showing(scene):
         return panels + _arrange_without_ring_diagram(scene, body)
     # A cell is twice as high as wide, so a round ring needs two columns per row.
@@ -76,6 +83,43 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
         ring, body = body.split_left(ring_width)
         panels.append((paint_cluster_panel, ring))
     return panels + _stack_panels_in_column(scene, body)
+
+
+def _arrange_application_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
+    """Lay out the user's own application: who runs what on the left, and one story on the right."""
+    panels: list[PlacedPanel] = []
+    picture_width = body.width * 2 // 5
+    if picture_width >= _RING_MIN.width:
+        picture, body = body.split_left(picture_width)
+        ended_rows = min(ended_panel_height(scene), picture.height // 3)
+        if ended_rows and picture.height - ended_rows >= _RING_MIN.height:
+            picture, ended = picture.split_bottom(ended_rows)
+            panels.append((paint_ended_panel, ended))
+        panels.append((paint_cluster_panel, picture))
+    spare = body.height - _MESSAGES_ROWS
+    paint_first, rows = paint_membership_panel, membership_panel_height(scene, body.width)
+    has_alarm = _has_alarm_without_fault(scene)
+    if has_alarm and spare < _EVENTS_ROWS:
+        return [*panels, (paint_diagnosis_panel, body)]
+    if has_alarm or scene.view.observed.skipped_checks:
+        paint_first, rows = paint_diagnosis_panel, diagnosis_panel_height(scene, body.width)
+    if spare >= _EVENTS_ROWS:
+        first, body = body.split_top(min(rows, spare))
+        panels.append((paint_first, first))
+    if body.height >= _MESSAGES_LARGE_ROWS + _EVENTS_ROWS:
+        body, events = body.split_top(_MESSAGES_LARGE_ROWS)
+        panels.append((paint_events_panel, events))
+    return [*panels, (paint_application_panel, body)]
+
+
+def _has_alarm_without_fault(scene: Scene) -> bool:
+    """Return whether there is a problem that neither the picture nor the Clients panel shows."""
+    view = scene.view
+    members = (node for node in view.nodes.values() if not has_left(view, node.name))
+    if has_cut_links(view) or not all(map(is_responding, members)):
+        return False
+    alarms = assess_health(view, scene.now).alarms
+    return any(alarm.subcode not in AUDIT_SUBCODES for alarm in alarms)
 
 
 def _arrange_without_ring_diagram(scene: Scene, body: Box) -> list[PlacedPanel]:

@@ -185,9 +185,10 @@ def paint_cluster_diagram(
     *,
     arrows: tuple[Arrow, ...] = (),
     number_replicas: bool = False,
+    badges: dict[NodeId, NodeBadge] | None = None,
 ) -> None:
     """Draw the picture of the cluster without a border. If `number_replicas` is set, the replicas of the
-    key are labelled with their ranks.
+    key are labelled with their ranks. With `badges`, the nodes are wider and have these tags.
     """
     if box.width < DRAWING_MIN[0] or box.height < DRAWING_MIN[1] or min(box.x, box.y) < 0:
         return
@@ -198,6 +199,9 @@ def paint_cluster_diagram(
     for name, share in summary.shares:
         is_new = summary.move is not None and name in summary.move.joined
         nodes[name] = nodes[name]._replace(share=share, is_new=is_new)
+    for name, badge in (badges or {}).items():
+        if name in nodes:
+            nodes[name] = nodes[name]._replace(tags=(badge,))
     drawing = ClusterDiagram(
         sides=tuple(tuple(nodes[name] for name in side) for side in nodes_by_netsplit_side(state)),
         arcs=summary.arcs,
@@ -210,6 +214,7 @@ def paint_cluster_diagram(
         segments=summary.segments,
         glyphs=scene.glyphs,
         colour=scene.colour,
+        tag_width=0 if badges is None else min(_TAG_WIDTHS[0], box.width // 3),
     )
     if ring and scene.compared_key and (other := locate_key(scene.view, ring, scene.compared_key)):
         drawing = drawing._replace(second_pin=_key_marker(ring, other, box))

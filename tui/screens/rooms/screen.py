@@ -33,6 +33,7 @@ from tui.status.details.room_lanes import (
 from tui.status.health.rooms import check_rooms
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.coverage import has_left, state_of
+from tui.status.state.process_ends import ends_during_loss
 from tui.status.state.system import reports_metric
 from tui.view.format import abbreviate_names, counted, short_number
 
@@ -219,7 +220,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     body = body_box(width, height)
     if body.height < 5 or width < 20 or not scene.view.nodes:
         return frame
-    if scene.view.observed.processes:
+    if scene.view.observed.processes or ends_during_loss(scene.view):
         paint_processes_screen(frame, scene, body)
         return frame
     if not reports_metric(scene.view, "rooms"):

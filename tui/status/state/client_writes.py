@@ -8,6 +8,7 @@ from cluster.facts import WritesAudited
 from cluster.values.findings import Finding, FindingCode
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.writes import WriteState
+from tui.status.state.process_ends import summarize_loss
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
 
@@ -90,10 +91,10 @@ def write_findings(view: ClusterView) -> list[Finding]:
     audit = view.clients.audit
     if audit is None or audit.sampled:
         return []
-    return audit_findings(audit)
+    return audit_findings(audit, summarize_loss(view))
 
 
-def audit_findings(audit: WritesAudited) -> list[Finding]:
+def audit_findings(audit: WritesAudited, ended_processes: str = "") -> list[Finding]:
     findings: list[Finding] = []
     for state, count in failed_write_counts(audit).items():
         problem = _PROBLEMS[state]
@@ -101,7 +102,9 @@ def audit_findings(audit: WritesAudited) -> list[Finding]:
         outcome = f"{'is' if count == 1 else 'are'} {describe_state(audit, state)}"
         nodes = {span.node for span in audit.spans if span.state == state}
         cause = ""
-        if nodes:
+        if state == "lost" and ended_processes:
+            cause = ended_processes
+        elif nodes:
             cause = f"written through {joined(sorted(nodes, key=natural_sort_key))}"
         findings.append(
             Finding(

@@ -1,0 +1,99 @@
+"""Ranks an application's traffic by receiver and message tag."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from cluster.values.members import NodeId
+from cluster.values.process_messages import LinkMode, MessageKind, ProcessMessage
+from tui.view.application import ApplicationView
+from tui.view.memo import IdentityCache
+
+_MODE_NOTICES: Final[dict[LinkMode, tuple[str, ...]]] = {
+    "encrypted": ("TLS: only bytes are counted", "TLS: bytes only"),
+    "unreadable": ("unreadable stream: only bytes are counted", "unreadable: bytes only"),
+    "overloaded": ("too much traffic: only bytes are counted", "overloaded: bytes only"),
+    "sampled": ("messages are sampled: rates are estimates", "sampled"),
+}
+
+
+class TrafficKey(NamedTuple):
+    receiver: str
+    kind: MessageKind
+    tag: str
+    library: str
+
+
+@dataclass
+class TrafficRow:
+    key: TrafficKey
+    messages_per_s: float = 0.0
+    bytes_per_s: float = 0.0
+    link_bytes: Counter[tuple[NodeId, NodeId]] = field(default_factory=Counter)
+    example: ProcessMessage | None = None
+    problem: str = ""
+    """The latest `TrackedMessage.problem` since the last fault."""
+
+
+def traffic_key(message: ProcessMessage) -> TrafficKey:
+    return TrafficKey(message.receiver.name, message.kind, message.tag, message.library)
+
+
+def _counted_seconds(application: ApplicationView) -> float:
+    return max(1, sum(each.interval_us for each in application.counts)) / 1e6
+
+
+_RANKINGS: Final = IdentityCache[list[TrafficRow]](2)
+
+
+def rank_traffic(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
+    """Return the rows by their share of the messages or of the bytes, whichever is larger.
+
+    Traffic that has stopped stays at the end of the list for as long as it has an example.
+    """
+    return _RANKINGS.get(application, fault_at, lambda: _rank(application, fault_at))
+
+
+def _rank(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
+    rows: dict[TrafficKey, TrafficRow] = {}
+    seconds = _counted_seconds(application)
+    for interval in application.counts:
+        for count in interval.counts:
+            key = TrafficKey(count.receiver, count.kind, count.tag, count.library)
+            row = rows.get(key) or rows.setdefault(key, TrafficRow(key))
+            row.messages_per_s += count.messages / seconds
+            row.bytes_per_s += count.bytes / seconds
+            row.link_bytes[count.source, count.target] += count.bytes
+            row.example = count.example or row.example
+    for tracked in application.messages.values():
+        message = tracked.message
+        key = traffic_key(message)
+        row = rows.get(key) or rows.setdefault(key, TrafficRow(key))
+        if not row.messages_per_s:
+            row.link_bytes[message.sender.node, message.receiver.node] += message.size
+        if tracked.problem and max(message.at, tracked.abandoned_at) >= fault_at:
+            row.problem = tracked.problem
+    messages = sum(row.messages_per_s for row in rows.values()) or 1.0
+    size = sum(row.bytes_per_s for row in rows.values()) or 1.0
+
+    def rank(row: TrafficRow) -> tuple[float, bool, str, TrafficKey]:
+        share = max(row.messages_per_s / messages, row.bytes_per_s / size)
+        return -share, not row.problem, row.key.library, row.key
+
+    return sorted(rows.values(), key=rank)
+
+
+def ticks_per_second(application: ApplicationView) -> float:
+    ticks = sum(link.ticks for interval in application.counts for link in interval.links)
+    return ticks / _counted_seconds(application)
+
+
+def decoding_notice(application: ApplicationView) -> tuple[str, ...]:
+    """Return the variants of a notice that some messages weren't decoded, or none if all were."""
+    modes = {link.mode for interval in application.counts for link in interval.links}
+    for mode, variants in _MODE_NOTICES.items():
+        if mode in modes:
+            return variants
+    return ()
