@@ -92,10 +92,18 @@ class Requirement(Struct, frozen=True, array_like=True):
     """Sentences about the causes and the further effects of the subject's failure."""
     replicas: tuple[Replica, ...] = ()
     """The state of each running replica. Empty if the subject needs no data, as with votes."""
+    merges_reads: bool = False
+    """Whether a read merges several replicas. A replica that is behind can then still serve, but
+    nothing proves that it does.
+    """
+    blockers: tuple[NodeId, ...] = ()
+    """The nodes that make the subject fail for as long as they run."""
 
     @property
     def usable_nodes(self) -> tuple[NodeId, ...]:
-        """The `nodes`, without those whose replica is behind or diverged."""
+        """The `nodes`, without those whose replica is known to be of no use."""
+        if self.merges_reads:
+            return self.nodes
         outdated = {each.node for each in self.replicas if each.state in ("behind", "diverged")}
         return tuple(name for name in self.nodes if name not in outdated)
 

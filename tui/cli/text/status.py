@@ -22,6 +22,7 @@ from tui.cli.text.observed_report import (
 )
 from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
 from tui.status.health.checks.members import member_state_text
+from tui.status.health.checks.replication import REPLICA_ALARMS
 from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
@@ -76,7 +77,9 @@ def _format_outage_prediction(prediction: PredictionStatus | None) -> list[str]:
         lines.append(f"{label}: {each.text}; {needs}.")
     lines += dict.fromkeys(f"{note}." for each in prediction.failures for note in each.notes)
     lines += [f"A failover would briefly interrupt {each}." for each in prediction.failovers]
-    return [heading, *(f"  {line}" for line in truncate_lines(lines, "line", "status --json")), ""]
+    lines = truncate_lines(lines, "line", "status --json")
+    lines += [f"Warning: {text}." for text in prediction.warnings]
+    return [heading, *(f"  {line}" for line in lines), ""]
 
 
 def summary_lines(view: ClusterView, now: int) -> list[str]:
@@ -86,12 +89,14 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     line = verdict(view, now)
     if serves_despite_failures(view, now):
         return [f"{STILL_SERVING_PREFIX}{uncapitalize(line.full_text, view.nodes)}"]
-    if not any(finding.alarm or finding.next_step for finding in view.adapter_findings):
+    detailed = list(view.adapter_findings)
+    detailed += [span.finding for span in line.spans if span.finding.subcode in REPLICA_ALARMS]
+    if not any(finding.alarm or finding.next_step for finding in detailed):
         return [line.full_text]
     lines: list[str] = []
     for span in line.spans:
         finding = span.finding
-        if finding not in view.adapter_findings or not (finding.cause or finding.next_step):
+        if finding not in detailed or not (finding.cause or finding.next_step):
             lines.append(line.full_text[span.start : span.end])
             continue
         problem = describe_finding(
@@ -147,6 +152,8 @@ def _footer_lines(report: Status) -> list[str]:
         ring = report.ring
         parts = f"{ring.slots:,} slots" if ring.slots else f"{ring.partitions} partitions"
         lines.append(f"ring {ring.digest}: {parts}, {counted(ring.n, 'owner')} each")
+    if report.without is None:
+        lines += [f"Warning: {each.text}." for each in report.notices if each.word == "caveat"]
     lines += [f"{node.name}: {node.refusal}." for node in report.nodes if node.refusal]
     if report.architecture is not None:
         lines += [f"{each.text}." for each in report.reasons if each.cause and each.next_step]

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, one_incident_per_node
 from cluster.api.http_client import HANGS
-from cluster.values.evidence import RequirementKind
+from cluster.values.evidence import Evidence, RequirementKind
 from cluster.values.findings import Finding, Severity
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery, SkippedCheck
@@ -34,7 +34,7 @@ from tui.status.health.alarms import alarms
 from tui.status.health.checks.agreement import ring_digests
 from tui.status.health.evidence import shortfall_text
 from tui.status.health.findings import assess_health, health_findings
-from tui.status.health.restarts import predict_stop_impact
+from tui.status.health.restarts import failure_notes, predict_stop_impact, stop_caveats
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -44,6 +44,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
+from tui.status.state.hosts import node_locations, nodes_at
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
@@ -241,6 +242,8 @@ class PredictionStatus(Struct, frozen=True):
     failures: list[FailureStatus]
     failovers: list[str]
     unverified: list[SkippedCheckStatus]
+    warnings: list[str] = []
+    """The risks and assumptions that don't change the outcome."""
 
 
 class AddressStatus(Struct, frozen=True):
@@ -297,6 +300,8 @@ class Status(Struct, frozen=True):
     without: PredictionStatus | None = None
     addresses: list[AddressStatus] = []
     """The result for each address, if no node could be read."""
+    assumptions: list[str] = []
+    """The things that the verdict assumes, because the system can't show them."""
 
 
 def build_status(view: ClusterView, now: int) -> Status:
@@ -349,6 +354,7 @@ def build_status(view: ClusterView, now: int) -> Status:
         unverified=_skipped_check_statuses(assessment.unverified),
         single_points_of_failure=list(tolerance.single_points),
         operations=list(tolerance.operations),
+        assumptions=[c.text for c in assessment.evidence.caveats if c.kind == "assumption"],
     )
 
 
@@ -362,25 +368,29 @@ def _without_operator_stages(recovery: NodeRecovery) -> NodeRecovery:
     return replace(recovery, stages=tuple(stages))
 
 
-def _find_node(view: ClusterView, members: list[NodeId], query: str) -> NodeId:
-    """Return the member with this name, address or short name. Raises ValueError unless there is
-    exactly one. The short names include the dashboard's labels of any width.
+def _find_nodes(view: ClusterView, evidence: Evidence, query: str) -> list[NodeId]:
+    """Return the members on this host, or the member with this name, address or short name. Raises
+    ValueError if there is none, or a short name is ambiguous. The short names include the
+    dashboard's labels of any width.
     """
+    members = list(dict.fromkeys((*view.nodes, *evidence.members)))
     if query in members:
-        return NodeId(query)
+        return [NodeId(query)]
+    if on_host := nodes_at(node_locations(view, evidence), query):
+        return on_host
     labels = [abbreviate_names(members, width) for width in range(2, _LABEL_WIDTH_MAX)]
     found = [n.name for n in view.nodes.values() if query and query in (n.gossip, n.window)]
     found = found or [n for n in members if query in (*n.split("@"), n.partition(".")[0])]
     found = found or [n for n in members if any(each.get(n) == query for each in labels)]
     if not found:
-        raise ValueError(f"no node is named {query!r}. The nodes are {', '.join(members)}.")
+        raise ValueError(f"no node or host is named {query!r}. The nodes are {', '.join(members)}.")
     if len(found) > 1:
         raise ValueError(f"{query!r} matches {joined(found)}. Specify the full name.")
-    return found[0]
+    return found
 
 
 def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) -> PredictionStatus:
-    """Build the result of `status --without` for nodes that are given by name or by address.
+    """Build the result of `status --without` for nodes that are given by name, address or host.
 
     Raises ValueError if a node is unknown, or if the system has no requirements.
     """
@@ -390,14 +400,16 @@ def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) ->
             "cannot predict the effect of a failure for this system, because the effect depends on "
             "the application. masterless, Redis, etcd, Cassandra, CouchDB and RabbitMQ are supported."
         )
-    members = list(dict.fromkeys((*view.nodes, *evidence.members)))
-    stopped = list(dict.fromkeys(_find_node(view, members, name) for name in stopped_nodes))
+    found = (name for query in stopped_nodes for name in _find_nodes(view, evidence, query))
+    stopped = list(dict.fromkeys(found))
     outcome, failures, failovers, doubts = predict_stop_impact(view, now, stopped)
     unmet = [each.requirement for each in unmet_requirements(evidence)]
     rows: list[FailureStatus] = []
     for failure in failures:
         need, ranges, fraction = failure
-        remaining = [name for name in need.nodes if name not in stopped]
+        remaining = [name for name in need.usable_nodes if name not in stopped]
+        if set(need.blockers).difference(stopped):
+            remaining = []
         rows.append(
             FailureStatus(
                 need.kind,
@@ -408,10 +420,13 @@ def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) ->
                 fraction,
                 need in unmet,
                 shortfall_text(failure),
-                list(need.notes),
+                failure_notes(need),
             )
         )
-    return PredictionStatus(stopped, outcome, rows, failovers, _skipped_check_statuses(doubts))
+    warnings = [caveat.text for caveat in stop_caveats(evidence, stopped)]
+    return PredictionStatus(
+        stopped, outcome, rows, failovers, _skipped_check_statuses(doubts), warnings
+    )
 
 
 def _finding_to_reason(view: ClusterView, finding: Finding) -> Reason:

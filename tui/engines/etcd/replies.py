@@ -18,6 +18,7 @@ MemberId = int
 class Header(Struct):
     cluster_id: int = 0
     member_id: int = 0
+    revision: int = 0
 
 
 class Alarm(NamedTuple):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.values.evidence import Evidence
+from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
@@ -17,9 +17,10 @@ from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.hosts import host_risks, node_locations
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import format_count, percent, skipped_text
-from tui.status.state.requirements import UnmetRequirement, fault_tolerance
+from tui.status.state.requirements import UnmetRequirement, fault_tolerance, replicas_in_state
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
@@ -42,6 +43,8 @@ def conclusions(
     if membership.observers:
         unread = members_without_reports(view, membership, evidence, alarms)
         unverified = unverified_checks(view, evidence, unread)
+        if not alarms and not unverified:
+            unverified = unknown_replica_checks(replicas_in_state(evidence, "unknown"))
         if assessment.is_external and not alarms and not unread:
             findings = drop_none(unmet_requirement_alarm(evidence))
     read_back = read_back_result(view)
@@ -55,7 +58,17 @@ def conclusions(
     elif is_calm and evidence.members and not fault_tolerance(evidence).unmet:
         findings.append(healthy_service_finding(view, membership, evidence))
         findings += drop_none(single_point_of_failure_finding(evidence))
+    if not alarms:
+        findings += drop_none(shared_host_finding(view, evidence))
     return findings, unverified
+
+
+def unknown_replica_checks(replicas: Sequence[Replica]) -> tuple[SkippedCheck, ...]:
+    """Return one skipped check for each reason why the state of these replicas is unknown."""
+    nodes: dict[str, set[NodeId]] = {}
+    for replica in replicas:
+        nodes.setdefault(replica.reason, set()).add(replica.node)
+    return tuple(SkippedCheck("replication", why, tuple(sorted(nodes[why]))) for why in nodes)
 
 
 def _skipped_check_finding(check: SkippedCheck) -> Finding:
@@ -158,6 +171,10 @@ def healthy_service_finding(
         short = f"{count:,} nodes are serving, with a single point of failure"
         if architecture_of(view) == "single":
             short = f"{points[0]} serves all requests, and is a single point of failure"
+    elif risks := host_risks(evidence, node_locations(view, evidence)):
+        rest = f"but host {risks[0].host} is a single point of failure"
+        subcode = "operations" if operations else "tolerant"
+        short = f"{count:,} nodes are serving, but depend on host {risks[0].host}"
     elif operations:
         rest, subcode = f"during {format_first_and_n_more(operations)}", "operations"
         short = serve
@@ -180,3 +197,19 @@ def single_point_of_failure_finding(evidence: Evidence) -> Finding | None:
     return info_finding(
         "no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points
     )
+
+
+def shared_host_finding(view: ClusterView, evidence: Evidence) -> Finding | None:
+    """Return a statement about the hosts whose nodes must not fail together, if there are any."""
+    risks = host_risks(evidence, node_locations(view, evidence))
+    if not risks:
+        return None
+    host, _, requirement = risks[0]
+    text = f"The failure of host {host} would break {requirement.subject}"
+    if requirement.needed == 1 and requirement.replicas:
+        part = "part of " if requirement.ring else ""
+        text = f"Host {host} has every usable copy of {part}{requirement.subject}"
+    if others := [NodeId(risk.host) for risk in risks[1:]]:
+        text += f", and the cluster also depends on {joined(others)}"
+    nodes = [name for risk in risks for name in risk.nodes]
+    return info_finding("shared-host", text, nodes=nodes)

@@ -6,12 +6,16 @@ from collections.abc import Collection
 from typing import Literal, NamedTuple
 
 from cluster.config import TimeUs
-from cluster.values.evidence import Requirement
+from cluster.values.evidence import Caveat, Evidence, Requirement
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms, is_member_state
 from tui.status.health.checks.voters import voters_blocking_restart
-from tui.status.health.evidence import format_first_and_n_more, single_point_of_failure_finding
+from tui.status.health.evidence import (
+    format_first_and_n_more,
+    single_point_of_failure_finding,
+    unknown_replica_checks,
+)
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import drop_none
 from tui.status.health.table import rule_for
@@ -20,7 +24,13 @@ from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
-from tui.status.state.requirements import UnmetRequirement, fault_tolerance, unmet_requirements
+from tui.status.state.requirements import (
+    UnmetRequirement,
+    fault_tolerance,
+    needed_unknown_replicas,
+    replicas_in_state,
+    unmet_requirements,
+)
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import duration, joined, with_verb
@@ -56,13 +66,29 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
     if evidence.members and set(evidence.members) <= set(stopped):
         everything = UnmetRequirement(Requirement("data", "all requests", ()))
         return NodeStopImpact("fails", [everything], [], [])
+    blockers = {name for requirement in evidence.requirements for name in requirement.blockers}
     for alarm in assessment.alarms:
-        if rule_for(alarm.code).blocks_prediction:
+        is_local = alarm.code == "writes-refused" and blockers.issuperset(alarm.nodes)
+        ends_with_stop = is_local and bool(alarm.nodes)
+        if rule_for(alarm.code).blocks_prediction and not ends_with_stop:
             reason = uncapitalize(alarm.impact, view.nodes)
             unknown.append(SkippedCheck("the remaining nodes", reason))
+    unknown += unknown_replica_checks(needed_unknown_replicas(evidence, stopped))
     if not evidence.members:
         unknown.append(SkippedCheck("the remaining nodes", "the members are unknown"))
     return NodeStopImpact("unknown" if unknown else "safe", [], failovers, unknown)
+
+
+def stop_caveats(evidence: Evidence, stopped: Collection[NodeId]) -> list[Caveat]:
+    """Return the warnings and assumptions that concern the stop of some nodes."""
+    return [c for c in evidence.caveats if not c.nodes or not set(c.nodes).isdisjoint(stopped)]
+
+
+def failure_notes(requirement: Requirement) -> list[str]:
+    """Return the sentences that explain a failure, starting with the replicas that don't count."""
+    outdated = {*requirement.nodes}.difference(requirement.usable_nodes)
+    replicas = [each for each in requirement.replicas if each.node in outdated]
+    return [*(f"{r.node} doesn't count, because {r.reason}" for r in replicas), *requirement.notes]
 
 
 def serves_despite_failures(view: ClusterView, now: int) -> bool:
@@ -104,6 +130,8 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
         return f"In progress: {format_first_and_n_more(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
+    if behind := replicas_in_state(assess_health(view, now).evidence, "behind"):
+        return f"{with_verb([each.node for each in behind], 'is', 'are')} still catching up."
     membership = member_agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
         awaited = voters_blocking_restart(view, membership)

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from cluster.values.evidence import Evidence, Requirement
+from cluster.values.evidence import Evidence, Replica, ReplicaCondition, Requirement
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
@@ -44,8 +44,10 @@ def unmet_requirements(
     """Return the requirements that aren't met if the `stopped` nodes are down."""
     found: list[UnmetRequirement] = []
     for each in evidence.requirements:
-        usable = {*each.nodes}.difference(stopped)
-        if each.ring is None:
+        usable = {*each.usable_nodes}.difference(stopped)
+        if {*each.blockers}.difference(stopped):
+            found.append(UnmetRequirement(each))
+        elif each.ring is None:
             found += [UnmetRequirement(each)] if len(usable) < each.needed else []
         elif (
             affected := degraded_range_count_and_share(
@@ -54,6 +56,28 @@ def unmet_requirements(
         )[0]:
             found.append(UnmetRequirement(each, *affected))
     return found
+
+
+def replicas_in_state(evidence: Evidence, state: ReplicaCondition) -> list[Replica]:
+    """Return one replica in this state for each node, preferably one that isn't recovering."""
+    found: dict[NodeId, Replica] = {}
+    for requirement in evidence.requirements:
+        for each in requirement.replicas:
+            if each.state == state and (each.node not in found or found[each.node].is_recovering):
+                found[each.node] = each
+    return list(found.values())
+
+
+def needed_unknown_replicas(evidence: Evidence, stopped: Collection[NodeId]) -> list[Replica]:
+    """Return the replicas that are needed without the `stopped` nodes, but might not be usable."""
+    needed: list[Replica] = []
+    for requirement in evidence.requirements:
+        remaining = {*requirement.usable_nodes}.difference(stopped)
+        unknown = [r for r in requirement.replicas if r.state != "current" and r.node in remaining]
+        alone = Evidence(evidence.members, (requirement,))
+        if unknown and unmet_requirements(alone, [*stopped, *(each.node for each in unknown)]):
+            needed += unknown
+    return needed
 
 
 class FaultTolerance(NamedTuple):
@@ -76,7 +100,7 @@ def fault_tolerance(evidence: Evidence) -> FaultTolerance:
     for each in evidence.requirements:
         if each.kind == "operation":
             continue
-        usable, ring = {*each.nodes}, each.ring
+        usable, ring = {*each.usable_nodes}, each.ring
         groups = [usable]
         if ring is not None:
             indexes = {index for index, name in enumerate(ring.members) if name in usable}

@@ -40,7 +40,7 @@ KEPT = re.compile(
     r"|connected_slaves|db\d+|errorstat_[A-Z]+|loading|master_(?:host|port|link_\w+)|master_sync_\w+|maxmemory"
     r"|mem_cluster_slot_\w+|valkey_version"
     r"|maxmemory_policy|mem_not_counted_for_evict|min_slaves_good_slaves|paused_\w+|rdb_changes_since_last_save|rdb_last_bgsave_status|rdb_last_load_keys_loaded|rdb_saves|redis_version"
-    r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full"
+    r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full|(?:master|slave)_repl_offset"
     r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory):"
 )
 """Matches the `INFO` fields that a recording keeps."""
@@ -63,6 +63,8 @@ def read_case(name: str) -> dict[str, Answers]:
             here = found[f"{section[1] or '127.0.0.1'}:{section[2]}"] = Answers()
             here.info = {"run_id": section[2], "cluster_state": "ok", "cmdstat_info": "calls=1"}
             here.info["redis_version"] = "7.0.15"
+            # By default, a replica was read after further writes, so its key count may differ.
+            here.info |= {"master_repl_offset": "0", "slave_repl_offset": "1000"}
         elif line.startswith("info "):
             what, _, value = line[5:].partition(":")
             here.info[what] = value

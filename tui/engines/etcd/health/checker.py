@@ -6,7 +6,6 @@ that a healthy cluster also shows briefly, such as an election, is reported only
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterator
 from typing import Final
 
@@ -34,17 +33,19 @@ from tui.engines.etcd.health.membership import (
     check_unknown_addresses,
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
+from tui.engines.etcd.health.replication import LogTracker
 from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
     IsUnsettled,
     with_clients_served_flag,
 )
+from tui.engines.replication import REPLICATION_WINDOW_US
 from tui.view.format import counted, duration, with_verb
 
 NEWS_US: Final = 15_000_000
 """How long a leader change is reported."""
-LATE_US: Final = 5_000_000
+LATE_US: Final = REPLICATION_WINDOW_US
 """A member is behind if it hasn't applied entries that were committed this long ago."""
 PAIR: Final = 2
 """A cluster of this size can't tolerate any failure, just like a single member."""
@@ -64,14 +65,14 @@ class EtcdHealthChecker:
         self._last_leader: tuple[int, int, int] = (0, 0, 0)
         """The last leader, its term, and the time at which it was last seen."""
         self._change: Finding | None = None
-        self._committed: deque[tuple[int, int]] = deque(maxlen=64)
-        """Recent (time, commit index) pairs of the leader."""
+        self.log = LogTracker()
 
     def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], IsUnsettled]:
         """Run the health checks on one poll, and return the problems found and a flag. The flag is
         true if another problem is still too recent to report.
         """
         self._track_leader(poll)
+        self.log.update(poll)
         checks = (
             check_quorum, check_hung_members, check_alarms, check_status_errors, check_cluster_ids,
             check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks, check_read_latency,
@@ -111,8 +112,6 @@ class EtcdHealthChecker:
         own = poll.answers.get(leader)
         last = seen if (old, leader in poll.hung) == (leader, True) else poll.at
         self._last_leader = leader, term, own.responded_at if own is not None else last
-        if own is not None:
-            self._committed.append((poll.at, own.status.raft_index))
 
     def _recent_leader_change(self, now: TimeUs) -> Finding | None:
         """Return the last leader change, if it is recent."""
@@ -158,26 +157,23 @@ class EtcdHealthChecker:
             yield CandidateFinding(finding)
 
     def _check_apply_lag(self, poll: PollResult) -> Iterator[CandidateFinding]:
-        """Report members that lag behind in applying the Raft log.
-
-        Each member is compared with an earlier commit index, because the current index changes too
-        fast.
-        """
-        before = [index for at, index in self._committed if at <= poll.at - LATE_US]
-        applied = {
-            id_: member.status.raft_applied_index
-            for id_, member in poll.answers.items()
-            if member.status.leader
-        }
-        late = [id_ for id_, index in applied.items() if before and index < before[-1]]
-        if late and poll.leader in applied:
-            names = poll.names_of(late)
-            shortfall = applied[poll.leader] - min(applied[id_] for id_ in late)
-            entries = counted(shortfall, "entry", "entries")
-            impact = f"{with_verb(names, 'is', 'are')} {entries} behind"
-            cause = f"entries committed {duration(LATE_US)} ago are not applied there yet"
-            finding = Finding("copies-missing", impact, cause, tuple(names), subcode="log-behind")
-            yield CandidateFinding(finding, SETTLES_US)
+        """Report members that lag behind in applying the Raft log."""
+        late = [id_ for id_, replica in self.log.replicas.items() if replica.state == "behind"]
+        if not late:
+            return
+        names = poll.names_of(late)
+        committed = max(member.status.raft_index for member in poll.answers.values())
+        applied = min(poll.answers[id_].status.raft_applied_index for id_ in late)
+        entries = counted(committed - applied, "entry", "entries")
+        finding = Finding(
+            "copies-missing",
+            f"{with_verb(names, 'is', 'are')} {entries} behind",
+            f"entries committed {duration(LATE_US)} ago are not applied there yet",
+            tuple(names),
+            next_step="check the disk and the network there",
+            subcode="log-behind",
+        )
+        yield CandidateFinding(finding)
 
 
 def _check_versions(poll: PollResult) -> Iterator[CandidateFinding]:

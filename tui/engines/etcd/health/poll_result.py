@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from cluster.values.evidence import Evidence, Requirement
+from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.members import NOBODY, Address, NodeId
 from tui.engines.checks import quorum_size
 from tui.engines.etcd.client import EtcdMember
@@ -15,6 +15,9 @@ from tui.view.format import joined, with_verb
 
 ELECTION_US: Final = 3_000_000
 """An election that takes longer than this is reported."""
+_EQUAL_VALUES: Final = Caveat(
+    "assumption", "Members with matching revisions are assumed to have the same values"
+)
 FullAndShortText = tuple[str, str]
 AdviceAndNodesToStart = tuple[str, tuple[NodeId, ...]]
 
@@ -99,20 +102,38 @@ class PollResult(NamedTuple):
             [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
         )
 
-    def quorum_evidence(self) -> Evidence:
+    def quorum_evidence(self, replicas: Iterable[Replica] = ()) -> Evidence:
         """Return the members, and the voters on which the quorum depends."""
         usable = set(self.voters) - self.down - self.hung - self.partitioned
         leader = self.names.get(self.leader, NOBODY)
         nodes = tuple(self.names_of(usable))
         requirements = [
-            Requirement("quorum", "the etcd quorum", nodes, self.quorum_size, leader=leader)
+            Requirement(
+                "quorum",
+                "the etcd quorum",
+                nodes,
+                self.quorum_size,
+                leader=leader,
+                replicas=tuple(replicas),
+            )
         ]
         if len(usable) > self.quorum_size:  # Missing links can still make a voter indispensable.
             for name in self.names_of(self.critical_voters()):
                 subject = f"the quorum, which is connected only through {name}"
                 requirements.append(Requirement("quorum", subject, (name,)))
         started = (id_ for id_, member in self.listed.items() if member.name or not member.learner)
-        return Evidence(tuple(self.names_of(started)), tuple(requirements))
+        return Evidence(
+            tuple(self.names_of(started)),
+            tuple(requirements),
+            caveats=(_EQUAL_VALUES,),
+            locations=tuple(map(self._location, self.listed.values())),
+        )
+
+    def _location(self, member: Member) -> Location:
+        """Return a member's host according to its peer URL. The polled address can be a proxy's."""
+        url = member.peers[0] if member.peers else ""
+        host = url.partition("://")[2].rpartition(":")[0].strip("[]")
+        return Location(self.names[member.id], host)
 
     @property
     def leader(self) -> MemberId:

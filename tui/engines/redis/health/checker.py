@@ -6,7 +6,7 @@
 - slot tables, for slots with two masters or none, and for stuck migrations;
 - the masters' `INFO`, for rejected writes (MISCONF, OOM, NOREPLICAS) and paused writes;
 - key counts before and after a restart, for lost data;
-- replication links, for slots with only one copy.
+- replication links and offsets, for slots with only one current copy.
 
 A condition that a healthy cluster also shows briefly, such as a connecting replica, is reported
 only if it persists. Until then, the result is marked as unsettled.
@@ -32,6 +32,7 @@ from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.evidence import collect_health_evidence, skipped_failover_checks
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.migrations import MigrationTracker, has_resharded
+from tui.engines.redis.health.offsets import OffsetTracker
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
 from tui.engines.redis.health.queries import check_rejected_queries, check_unresponsive_masters
 from tui.engines.redis.health.rejections import (
@@ -63,6 +64,7 @@ class RedisHealthChecker:
         self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
         self._resync_loops = ResyncLoopTracker()
+        self.offsets = OffsetTracker()
         self.evidence: Evidence | None = None
         """The facts that the last poll verified."""
         self.skipped_checks: tuple[SkippedCheck, ...] = ()
@@ -92,6 +94,7 @@ class RedisHealthChecker:
         """
         if not answers:
             self.evidence, self.skipped_checks = None, ()
+            self.offsets.undecided.clear()
             return (), False
         poll = self._combiner.combine(answers, names, former_masters, now, outages or {})
         first_poll_at = self._findings.began or now
@@ -105,8 +108,10 @@ class RedisHealthChecker:
             *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
         ]  # fmt: skip
         findings, unsettled = self._findings.update(candidates, now)
+        self.offsets.update(poll)
+        unsettled |= bool(self.offsets.undecided)
         self.evidence = collect_health_evidence(
-            poll, (candidate.finding for candidate in candidates)
+            poll, (candidate.finding for candidate in candidates), self.offsets.replicas
         )
         self.skipped_checks = tuple(skipped_failover_checks(poll))
         if now - first_poll_at < COUNTED_US:

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from cluster.values.evidence import Evidence, Requirement
+from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.grouping import group_pairs
 from tui.engines.redis.health.queries import is_electable, voting_master_ids
-from tui.engines.redis.health.rejections import MAY_WRITE, MIN_REPLICAS, write_error_and_cause
+from tui.engines.redis.health.rejections import (
+    MAY_WRITE,
+    MIN_REPLICAS,
+    would_evict_after_promotion,
+    write_error_and_cause,
+)
 from tui.engines.redis.health.replicas import is_link_down, is_replica_paused, is_syncing
-from tui.engines.redis.replies import NodeEntry, int_or_zero
+from tui.engines.redis.replies import SAVE_POINTS, NodeEntry, int_or_zero
 from tui.engines.redis.slots import PollResult, slots_text
-from tui.view.format import joined
+from tui.engines.replication import WINDOW_TEXT
+from tui.view.format import joined, with_verb
 
 _GOOD_REPLICAS = "min_slaves_good_slaves"
 """The `INFO` field that exists only if `min-replicas-to-write` is set."""
@@ -24,13 +30,17 @@ _FULL_COVERAGE = (
 )
 
 
-def collect_health_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
-    """Return the members and the requirements. `findings` includes the running migrations."""
+def collect_health_evidence(
+    poll: PollResult, findings: Iterable[Finding], states: Mapping[str, Replica]
+) -> Evidence:
+    """Return the members and the requirements. `findings` includes the running migrations, and
+    `states` has the state of each replica by its ID.
+    """
     replicas = group_pairs((line.master, line) for line in poll.lines.values())
     masters = sorted(poll.masters, key=lambda master: master.slots)
     voters = tuple(poll.names_of(voting_master_ids(poll)))
     requirements = [
-        *(r for m in masters for r in _shard_requirements(poll, m, replicas.get(m.id, ()))),
+        *(r for m in masters for r in _shard_requirements(poll, m, replicas.get(m.id, ()), states)),
         Requirement("quorum", "the majority of masters", voters, quorum_size(len(masters))),
     ]
     for nodes in sorted({f.nodes for f in findings if f.code in ("slots-moving", "move-stuck")}):
@@ -40,11 +50,45 @@ def collect_health_evidence(poll: PollResult, findings: Iterable[Finding]) -> Ev
         if is_syncing(poll, answer):
             nodes = poll.name_of(answer.own_entry.master), poll.name_of(id_)
             requirements.append(Requirement("operation", f"the sync of {nodes[1]}", nodes, 2))
-    return Evidence(tuple(poll.names_of(poll.lines)), tuple(requirements))
+    lines = sorted(poll.lines.items())
+    return Evidence(
+        tuple(poll.names_of(poll.lines)),
+        tuple(requirements),
+        caveats=tuple(_caveats(poll)),
+        locations=tuple(Location(poll.name_of(id_), k.ip, (k.host,)) for id_, k in lines),
+    )
+
+
+def _caveats(poll: PollResult) -> Iterator[Caveat]:
+    """Yield the ways in which the stop of a master can lose data despite a current replica."""
+    masters = [master.id for master in poll.masters]
+    without_log = {id_ for id_ in masters if poll.info_of(id_).get("aof_enabled") == "0"}
+    volatile = {id_ for id_ in without_log if poll.info_of(id_).get(SAVE_POINTS) == ""}
+    if names := tuple(poll.names_of(volatile)):
+        text = (
+            f"Persistence is disabled on {joined(names)}. A master that restarts before a failover "
+            "returns without its keys, and its replicas then delete theirs"
+        )
+        yield Caveat("no-persistence", text, names)
+    if names := tuple(poll.names_of(without_log - volatile)):
+        text = (
+            "Without an append-only file, a master is assumed to save a snapshot when it stops, or "
+            "not to restart before a failover"
+        )
+        yield Caveat("assumption", text, names)
+    if names := tuple(poll.names_of(masters)):
+        text = (
+            f"Replication is asynchronous, so a crash can lose the last {WINDOW_TEXT} of writes. "
+            "Copies with matching offsets and key counts are assumed to be equal"
+        )
+        yield Caveat("assumption", text, names)
 
 
 def _shard_requirements(
-    poll: PollResult, master: NodeEntry, replicas: Sequence[NodeEntry]
+    poll: PollResult,
+    master: NodeEntry,
+    replicas: Sequence[NodeEntry],
+    states: Mapping[str, Replica],
 ) -> Iterator[Requirement]:
     """Yield the requirements of one master's slots."""
     slots, name, info = slots_text(master.slots), poll.name_of(master.id), poll.info_of(master.id)
@@ -55,9 +99,18 @@ def _shard_requirements(
         for r in replicas
         if r.id not in candidates
     ]
-    notes += [_FULL_COVERAGE] * (len(poll.masters) > 1)
+    outdated = {id_ for id_ in candidates if id_ in states and states[id_].state != "current"}
+    if len(poll.masters) > 1 and not outdated:  # Redis promotes an outdated replica too.
+        notes.append(_FULL_COVERAGE)
     nodes = tuple(poll.names_of((*own, *candidates)))
-    yield Requirement("data", slots, nodes, leader=name, notes=tuple(notes))
+    copies = [Replica(name, "leader", "current", slots)] if own else []
+    copies += [states[id_] for id_ in sorted(r.id for r in replicas) if id_ in states]
+    yield Requirement("data", slots, nodes, leader=name, notes=tuple(notes), replicas=tuple(copies))
+    small = [id_ for id_ in candidates if would_evict_after_promotion(poll.info_of(id_), info)]
+    if own and small:
+        exceeds = with_verb(poll.names_of(small), "exceeds its", "exceed their")
+        note = f"{exceeds} maxmemory, and would evict keys after a failover"
+        yield Requirement("data", f"some keys of {slots} (maxmemory)", (name,), notes=(note,))
     minimum = max(int_or_zero(info.get(MIN_REPLICAS, "")), 1)
     others = len(replicas) - 1
     # The cluster doesn't prefer a candidate that would accept writes.

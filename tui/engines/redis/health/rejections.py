@@ -215,6 +215,16 @@ def _can_evict(info: InfoFields) -> bool:
     return keys.count > (keys.persistent if policy.startswith("volatile") else 0)
 
 
+def would_evict_after_promotion(replica: InfoFields, master: InfoFields) -> bool:
+    """Return whether a replica has too little memory for keys that its master keeps. A replica
+    ignores its `maxmemory` until it is promoted.
+    """
+    used, limit = _used_and_max_memory_bytes(replica)
+    _, master_limit = _used_and_max_memory_bytes(master)
+    is_smaller = not master_limit or limit < master_limit
+    return 0 < limit < used and is_smaller and _can_evict(replica)
+
+
 def write_error_and_cause(info: InfoFields) -> tuple[str, str]:
     """Return the error with which a master rejects writes and its cause, or two empty strings.
 

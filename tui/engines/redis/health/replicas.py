@@ -83,10 +83,21 @@ def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
 
 
 def _is_listed_by_master(poll: PollResult, master_id: str, replica: NodeEntry) -> bool:
-    """Return whether a master lists a replica as connected, even if its initial sync is pending."""
-    info = poll.info_of(master_id)
-    listed = (value for name, value in info.items() if re.fullmatch(r"slave\d+", name))
-    return any(f",port={replica.port}," in value for value in listed)
+    """Return whether a master lists a replica as connected, even if its initial sync is pending.
+
+    The master can see another address than the cluster does. An entry with the right port therefore
+    counts too, unless another replica accounts for it.
+    """
+    hosts: list[str] = []
+    for name, value in poll.info_of(master_id).items():
+        if re.fullmatch(r"slave\d+", name) and f",port={replica.port}," in value:
+            hosts.append(value.removeprefix("ip=").partition(",")[0])
+    claimed = 0
+    for other in poll.replicas(master_id):
+        is_linked = poll.info_of(other.id).get("master_link_status") == "up"
+        if other.id != replica.id and other.port == replica.port:
+            claimed += is_linked or other.ip in hosts or other.host in hosts
+    return replica.ip in hosts or len(hosts) > claimed
 
 
 def is_syncing(poll: PollResult, node: NodeReplies) -> bool:

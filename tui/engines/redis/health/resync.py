@@ -24,6 +24,10 @@ FREQUENT_S: Final = 600
 """Full syncs are frequent if their mean interval since the master's start is below this."""
 SYNC_MIN_S: Final = 20
 """Seconds that any full sync may take, including the wait for other replicas."""
+STARTED_TOGETHER_S: Final = 3
+"""Seconds by which the uptimes of two nodes that were started together can differ."""
+HEADER_BYTES_MAX: Final = 1_024
+"""Upper bound on the bytes that a replica receives before the snapshot of a full sync."""
 STABLE_US: Final = 5_000_000
 """Microseconds for which a link must stay up to end a loop."""
 
@@ -112,12 +116,12 @@ def _is_retrying_full_sync(master: InfoFields, replica: InfoFields, attempts: in
     sync.
 
     Return False if the replica isn't syncing, for example because its master rejects it. That is a
-    different problem. A process that has just started can't have made the earlier attempts.
+    different problem.
     """
     is_syncing = replica.get("master_sync_in_progress") == "1" or any(
         name.startswith("slave") and "state=wait_bgsave" in value for name, value in master.items()
     )
-    if not is_syncing or int_or_zero(replica.get("uptime_in_seconds", "")) <= SYNC_MIN_S:
+    if not is_syncing or not _may_have_tried_before(master, replica):
         return False
     if int_or_zero(master.get("uptime_in_seconds", "")) < attempts * FREQUENT_S:
         return True
@@ -127,3 +131,19 @@ def _is_retrying_full_sync(master: InfoFields, replica: InfoFields, attempts: in
         int_or_zero(master.get(f"rdb_{which}_bgsave_time_sec", "")) for which in ("current", "last")
     )
     return int_or_zero(down_s) > ATTEMPTS_MIN * max(SYNC_MIN_S, *saves_s)
+
+
+def _may_have_tried_before(master: InfoFields, replica: InfoFields) -> bool:
+    """Return whether the master's earlier syncs can have been attempts of this replica's process.
+
+    A process that has just started is blamed only if it is as old as its master, or if it has
+    received more data than its current attempt accounts for.
+    """
+    age_s, master_age_s = (int_or_zero(i.get("uptime_in_seconds", "")) for i in (replica, master))
+    if age_s > SYNC_MIN_S or master_age_s - age_s <= STARTED_TOGETHER_S:
+        return True
+    received = int_or_zero(replica.get("total_net_repl_input_bytes", ""))
+    current = int_or_zero(replica.get("master_sync_read_bytes", ""))
+    is_loading = "1" in (replica.get("loading"), replica.get("async_loading"))
+    was_linked = replica.get("master_link_down_since_seconds", "").isdigit()
+    return received > current + HEADER_BYTES_MAX and not is_loading and not was_linked

@@ -1,0 +1,124 @@
+"""Determines whether each Redis replica has its master's data, from offsets and key counts.
+
+The state of the link isn't enough. A blocked link stays "up" until `repl-timeout`, and Redis
+promotes such a replica however many writes it lacks.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.values.evidence import Replica
+from tui.engines.redis.health.replicas import is_syncing
+from tui.engines.redis.replies import InfoFields, int_or_zero, keyspace_lines
+from tui.engines.redis.slots import NodeReplies, PollResult, slots_text
+from tui.engines.replication import MEASURING, WINDOW_TEXT, DivergenceTracker, LagTracker, Reading
+
+KEY_BYTES_MIN: Final = 7
+"""The fewest bytes of the replication stream that can create or delete one key."""
+_SENT: Final = "master_repl_offset"
+_APPLIED: Final = "slave_repl_offset"
+
+
+class _Link(NamedTuple):
+    """The trackers of one replica. They are valid until it loses or changes its master."""
+
+    stream: tuple[str, str]
+    lag: LagTracker
+    content: DivergenceTracker
+
+
+class OffsetTracker:
+    """A tracker that compares each replica with its master in successive polls."""
+
+    def __init__(self) -> None:
+        self._links: dict[str, _Link] = {}
+        self.replicas: dict[str, Replica] = {}
+        """The state of each running replica of a master with slots, by ID."""
+        self.undecided: set[str] = set()
+        """IDs of the masters and replicas of which further readings are needed."""
+
+    def update(self, poll: PollResult) -> None:
+        previous, self._links = self._links, {}
+        self.replicas, self.undecided = {}, set()
+        for id_, line in poll.lines.items():
+            slots = poll.slots.owned_by(line.master)
+            if not line.master or not slots or poll.is_dead(id_) or id_ in poll.outages:
+                continue
+            replica = Replica(poll.name_of(id_), "follower", "unknown", slots_text(slots))
+            own, master = poll.answers.get(id_), poll.answers.get(line.master)
+            if own is not None and is_syncing(poll, own):
+                reason = "it hasn't finished its sync"
+                replica = replace(replica, state="behind", reason=reason, is_recovering=True)
+            elif own is None or master is None or not _are_comparable(master.info, own.info):
+                replica = replace(replica, reason="its offset can't be compared with its master's")
+                if id_ in previous:  # One of the replies might only be late.
+                    self._links[id_] = previous[id_]
+            else:
+                stream = master.id, master.info.get("master_replid", "")
+                link = previous.get(id_)
+                if link is None or link.stream != stream:
+                    link = _Link(stream, LagTracker(), DivergenceTracker())
+                self._links[id_] = link
+                _record_readings(link, master, own, poll.at)
+            if id_ in self._links:
+                replica = _with_state(replica, self._links[id_], poll.name_of(line.master))
+                if replica.state == "unknown" and master is not None:
+                    self.undecided |= {id_, master.id}
+            self.replicas[id_] = replica
+
+
+def _are_comparable(master: InfoFields, replica: InfoFields) -> bool:
+    """Return whether both nodes report an offset in the same replication stream."""
+    is_same = master.get("master_replid") == replica.get("master_replid")
+    return is_same and _SENT in master and _APPLIED in replica
+
+
+def _record_readings(link: _Link, master: NodeReplies, replica: NodeReplies, now: int) -> None:
+    sent = Reading(master.info_at or now, int_or_zero(master.info[_SENT]))
+    applied = Reading(replica.info_at or now, int_or_zero(replica.info[_APPLIED]))
+    gap = abs(sent.position - applied.position)
+    is_close = gap <= _received_bytes_per_s(replica.info)
+    if link.lag.update(sent, applied) == "unknown" and is_close:
+        link.lag.state = "current"  # This saves a one-shot command a second poll of a busy cluster.
+    difference = abs(_key_count(master.info) - _key_count(replica.info))
+    is_equal = None
+    if is_close and difference * KEY_BYTES_MIN > gap:
+        is_equal = False
+    elif is_close and not difference:
+        is_equal = True
+    link.content.update(is_equal, min(sent.at, applied.at))
+
+
+def _received_bytes_per_s(info: InfoFields) -> int:
+    """Return the current rate of replication, or 0 if it isn't reported, as before Redis 7."""
+    if info.get("master_last_io_seconds_ago") not in ("0", "1"):
+        return 0
+    return 1_024 * int_or_zero(info.get("instantaneous_input_repl_kbps", "").partition(".")[0])
+
+
+def _key_count(info: InfoFields) -> int:
+    counts = (line.removeprefix("keys=").partition(",")[0] for line in keyspace_lines(info))
+    return sum(map(int_or_zero, counts))
+
+
+def _with_state(replica: Replica, link: _Link, master: str) -> Replica:
+    if link.lag.state == "behind":
+        return replace(
+            replica,
+            state="behind",
+            reason=f"it is more than {WINDOW_TEXT} behind {master}, so a failover can lose writes",
+            next_step=f"keep {master} running, and check the network and the load of {replica.node}",
+        )
+    if link.content.state == "diverged":
+        return replace(
+            replica,
+            state="diverged",
+            reason=f"its number of keys differs from that of {master} at the same offset",
+            next_step="back up both nodes, and find out which has the right keys before a failover",
+        )
+    if "unknown" in (link.lag.state, link.content.state):
+        return replace(replica, reason=MEASURING)
+    return replace(replica, state="current", reason="")

@@ -1,0 +1,61 @@
+"""Checks of the replica states and the caveats that an adapter declares in its evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.values.evidence import Evidence
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tui.status.health.statements import info_finding
+from tui.status.state.assessment import Assessment
+from tui.status.state.requirements import replicas_in_state
+
+REPLICA_ALARMS: Final = ("replica-diverged", "replica-behind")
+"""The subcodes of the alarms that carry an adapter's cause and next step."""
+
+
+def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
+    """Report each node with a replica that is diverged or behind, unless the adapter reports it."""
+    view = assessment.view
+    evidence = view.observed.evidence or Evidence(())
+    explained: set[NodeId] = set()
+    for replica in replicas_in_state(evidence, "diverged"):
+        explained.add(replica.node)
+        yield Finding(
+            "data-diverges",
+            f"{replica.node} has a different copy of {replica.subject}",
+            replica.reason,
+            (replica.node,),
+            next_step=replica.next_step,
+            short=f"{replica.node} has different data",
+            subcode="replica-diverged",
+        )
+    for finding in view.adapter_findings:
+        if finding.alarm and finding.code != "answers-slow":
+            explained.update(finding.nodes)
+    for replica in replicas_in_state(evidence, "behind"):
+        name = replica.node
+        if name in explained or (name in view.nodes and view.nodes[name].filling):
+            continue
+        if replica.is_recovering:
+            yield info_finding("replica-recovering", f"{name} is still catching up", nodes=(name,))
+            continue
+        yield Finding(
+            "copies-missing",
+            f"{name} has an outdated copy of {replica.subject}",
+            replica.reason,
+            (name,),
+            next_step=replica.next_step,
+            short=f"{name} has outdated data",
+            subcode="replica-behind",
+        )
+
+
+def check_caveats(assessment: Assessment) -> Iterator[Finding]:
+    """Report the warnings about this cluster. An assumption is true of any cluster of its system."""
+    evidence = assessment.view.observed.evidence or Evidence(())
+    for caveat in evidence.caveats:
+        if caveat.kind != "assumption":
+            yield info_finding("caveat", caveat.text, subcode=caveat.kind, nodes=caveat.nodes)
