@@ -24,12 +24,13 @@ AlarmCode = Literal[
     "answers-slow", "copies-missing", "no-spare", "space-short", "too-few-owners", "application-stopped",
     "messages-wait", "no-master", "split",
     "links-missing", "unconnected", "member-away", "views-differ", "nobody-reports",
+    "certificate-expired",
 ]  # fmt: skip
 """Codes of the alarms that adapters report. Scripts depend on them."""
 NoticeCode = Literal[
     "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
     "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership", "route-needed",
-    "route-uncertain", "setup-incomplete",
+    "route-uncertain", "setup-incomplete", "address-differs",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
 FindingCode = str

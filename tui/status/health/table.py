@@ -21,6 +21,7 @@ from tui.status.health.checks import (
     members,
     network,
     replicas,
+    replication,
     requests,
     room_code,
     splits,
@@ -275,6 +276,14 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DATA AT RISK",
         blocks_prediction=True,
     ),
+    Rule(
+        "data-diverges/replica-diverged",
+        replication.check_replica_states,
+        "critical",
+        "A replica of an external system has different data than its peers at the same position.",
+        supersedes=_ROUTINE,
+        state="DATA AT RISK",
+    ),
     _reported(
         "move-stuck",
         description="A migration of keys between two masters has stopped before it was complete.",
@@ -291,11 +300,23 @@ RULES: Final[tuple[Rule, ...]] = (
         supersedes=(*_EXPLAINED_BY_ADAPTER, "node-replaced"),
         screen="ring",
     ),
+    Rule(
+        "copies-missing/replica-behind",
+        replication.check_replica_states,
+        "warning",
+        "A running replica of an external system lacks writes that it should have by now.",
+        supersedes=_ROUTINE,
+    ),
     _reported(
         "no-spare",
         description="The cluster serves all requests, but one more failure would cause an outage. A two-node "
         "cluster with the masterless architecture doesn't raise this alarm.",
         screen="ring",
+    ),
+    _reported(
+        "certificate-expired",
+        description="A member's TLS certificate has expired, so new connections to it fail.",
+        blocks_prediction=True,
     ),
     _reported(
         "space-short",
@@ -1238,6 +1259,13 @@ RULES: Final[tuple[Rule, ...]] = (
         screen="matrix",
     ),
     Rule(
+        "address-differs",
+        None,
+        "info",
+        "A member responds at another address than the one at which its peers fail to reach it.",
+        shown="always",
+    ),
+    Rule(
         "not-started",
         None,
         "info",
@@ -1395,6 +1423,17 @@ RULES: Final[tuple[Rule, ...]] = (
         },
     ),
     Rule(
+        "replica-recovering",
+        replication.check_replica_states,
+        "info",
+        "A replica of an external system is catching up, and doesn't count as a copy yet.",
+        supersedes=("replicas-available",),
+        state="RECOVERING",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+    ),
+    Rule(
         "replicas-reduced/one-missing",
         replicas.check_replicas,
         "info",
@@ -1511,6 +1550,25 @@ RULES: Final[tuple[Rule, ...]] = (
         "info",
         "The failure of any one of the listed nodes would make something fail.",
         screen="ring",
+    ),
+    Rule(
+        "shared-host",
+        None,
+        "info",
+        "The nodes span several hosts, but the failure of one host would make something fail.",
+        shown="always",
+        screen="ring",
+    ),
+    Rule(
+        "caveat",
+        replication.check_caveats,
+        "info",
+        "The finding is a warning, which doesn't change the exit status even with `--strict`.",
+        shown="if-alone",
+        subcodes={
+            "no-persistence": "The listed nodes keep some data only in memory.",
+            "certificate-expiring": "A certificate of the listed nodes expires soon.",
+        },
     ),
     Rule(
         "tables-differ",
