@@ -74,7 +74,11 @@ class Demo:
             server,
         )
         self.workload = Workload(
-            WorkloadOptions(answers_per_s=options.answers_per_s, keys_max=QUIZ_KEYS_MAX),
+            WorkloadOptions(
+                answers_per_s=options.answers_per_s,
+                keys_max=QUIZ_KEYS_MAX,
+                is_pinned=options.pinned_players,
+            ),
             self._facts,
             Random(options.seed),
             self.lab.addresses,

@@ -25,3 +25,5 @@ class DemoOptions(Struct, frozen=True):
     """Number of quiz rooms to open. It applies only to the masterless and single architectures."""
     replicas: int | None = None
     """Number of replicas of each key, or None for the default."""
+    pinned_players: bool = False
+    """Whether each answer is sent to only one node, as from a player who can reach no other."""

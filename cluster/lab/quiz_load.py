@@ -171,6 +171,8 @@ class WorkloadOptions(Struct, frozen=True):
     """Maximum number of operations to retain for consistency checking, at about 400 bytes each. The
     oldest completed operations are evicted first, and 0 retains none.
     """
+    is_pinned: bool = False
+    """Whether each answer goes to the next node in turn, and is never retried on another node."""
 
 
 class Workload:
@@ -199,6 +201,7 @@ class Workload:
         self._nodes = nodes
         self._player_connections = connections
         self._turn = 0
+        self._pinned_writes = 0
         self._write_attempts = WriteAttempts()
         self._failed_at: dict[NodeId, int] = {}
         self._tasks = TaskSet()
@@ -283,7 +286,7 @@ class Workload:
         )
         outcome_unknown = False
         try:
-            for node in self._nodes_in_request_order():
+            for node in self._nodes_for_write():
                 operation.node = node.name
                 began = self._facts.now()
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
@@ -347,6 +350,12 @@ class Workload:
     ) -> None:
         now = self._facts.now()
         self.history.end(operation, outcome, now, tuple(map(decode_value, values)))
+
+    def _nodes_for_write(self) -> list[NodeAddresses]:
+        if not self.options.is_pinned or not (nodes := self._nodes()):
+            return self._nodes_in_request_order()
+        self._pinned_writes += 1
+        return [nodes[self._pinned_writes % len(nodes)]]
 
     def _nodes_in_request_order(self) -> list[NodeAddresses]:
         """Return the nodes in the order in which one request should try them. The first node

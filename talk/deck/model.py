@@ -10,8 +10,9 @@ from functools import cached_property
 from typing import Final, Literal, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from cluster.config import ArchitectureName
+from cluster.config import ArchitectureName, ProfileName
 from cluster.values.fault_actions import FAULT_VERBS, FaultAction, parse_fault
 from talk.deck.limits import replace_control_chars
 
@@ -274,10 +275,13 @@ class ClusterSpec(Struct, frozen=True):
     fresh: bool = False
     """Whether to start a new cluster even if the running cluster matches."""
     line: int = 0
+    profile: ProfileName | None = None
+    """The nodes' timing profile, or None for the backend's own."""
+    pinned_players: bool = False
+    """Whether each player writes through one node, and never retries on another."""
 
     def matches(self, other: ClusterSpec) -> bool:
-        shape = (self.nodes, self.architecture, self.rooms, self.answers_per_s)
-        return shape == (other.nodes, other.architecture, other.rooms, other.answers_per_s)
+        return replace(self, fresh=other.fresh, line=other.line) == other
 
 
 # --- slides, decks ---------------------------------------------------------------------------------

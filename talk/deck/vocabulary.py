@@ -11,6 +11,7 @@ from typing import Final, Protocol, get_args
 
 from msgspec import Struct
 
+from cluster.analysis.incidents.model import StageName
 from cluster.config import ArchitectureName
 from cluster.values.faults import FaultArguments, supported_faults
 from cluster.values.rooms import Durability
@@ -135,6 +136,20 @@ STOPS: Final = (
 """The arguments of the `architecture` diagram, in the order in which the design evolves."""
 COMPANIONS: Final = ("answers", "stages", "kills", "sequence", "clients")
 """The values of the `with` option, which adds a second diagram to a diagram of the cluster."""
+SEQUENCES: Final = ("write", "probe", "hint", "handoff", "comparison")
+"""The arguments of the `sequence` diagram and of the measure `traced`."""
+RECOVERY_STAGES: Final[dict[str, StageName]] = {
+    "suspect": "suspected",
+    "dead": "dead",
+    "failover": "promoted",
+    "hints": "hints",
+    "re-replicate": "rebuilt",
+    "rejoin": "back",
+    "catch-up": "returned",
+    "anti-entropy": "trees clean",
+    "converged": "one view",
+}
+"""The values of the `stage` option, in order, with the stages of an incident that they name."""
 BAR_OPTIONS: Final = ("source", "best")
 """The options of the `bars` diagram that are not bars."""
 LIVES: Final[dict[str, DiagramKind]] = {
@@ -178,7 +193,15 @@ LIVES: Final[dict[str, DiagramKind]] = {
             "queues", "", "below", "queue lengths at each stage of a demand-driven pipeline"
         ),
         DiagramKind("cluster", "", "right", "the nodes, and the ring's partitions by health"),
-        DiagramKind("sequence", "", "below", "a sequence diagram of one write, in slow motion"),
+        DiagramKind(
+            "sequence",
+            "[EXAMPLE]",
+            "below",
+            f"a write in slow motion; or one {', '.join(SEQUENCES)}, up to arrows=N",
+        ),
+        DiagramKind(
+            "owners", "", "below", "each node's replicas, and those that moved on this slide"
+        ),
         DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
         DiagramKind(
             "clients", "", "below", "acknowledged, refused and lost writes by node, over time"
@@ -244,6 +267,11 @@ NEEDS: Sequence[Row] = (
     ("architecture=masterless", f"or {', '.join(name for name in ARCHITECTURES[:-1])}"),
     ("rooms=12", "number of quiz rooms, named room-1 to room-12 (default: 0)"),
     ("answers=40", "quiz answers that players submit per second"),
+    ("players=roaming", "players retry on other nodes; pinned players use only one node"),
+    (
+        "profile=demo",
+        "timing profile; lesson has longer suspicions and keeps dead nodes on the ring",
+    ),
     ("fresh", "start a new cluster even if the running one matches"),
 )
 COMMENTS: Sequence[Row] = (
@@ -310,7 +338,7 @@ def keyword_reference_lines(
         *_format_table(
             "live: diagrams",
             diagram_rows,
-            f"KIND [SUBJECT] [key=value ...] [place={places}] [with={', '.join(COMPANIONS)}]",
+            f"KIND [SUBJECT] [key=value ...] [stage=STAGE] [place={places}] [with={', '.join(COMPANIONS)}]",
         ),
         *_format_table("cue: cluster requirements (first line)", NEEDS, "start [...]"),
         *_format_table("cue: triggers", TRIGGER_ROWS),

@@ -153,15 +153,18 @@ def _paint_standby(grid: _GridPainter) -> DiagramCaption:
     master = grid.draw_tile(grid.cell_box(1, 0), "n1", "master", _MASTER)
     role, fill = ("master", _MASTER) if has_failed_over else ("standby", "done.bg")
     standby = grid.draw_tile(grid.cell_box(1, 2), "n2", role, fill)
-    workers = [grid.draw_tile(grid.cell_box(2, row), f"n{row + 3}", "worker") for row in range(3)]
+    others = [
+        grid.draw_tile(grid.cell_box(2, row), f"n{row + 3}", "standby", "done.bg")
+        for row in range(3)
+    ]
     active = standby if has_failed_over else master
     grid.draw_arrows(clients, [active], "answers")
-    grid.draw_arrows(active, workers, "routes")
+    grid.draw_arrows(active, others, "copies")
     if has_failed_over:
         grid.draw_vertical_link(master, standby, "timeout", "bad")
         return "Failover: the standby promotes itself after a timeout."
     grid.draw_vertical_link(master, standby, "heartbeat", "gossip")
-    return "The standby takes over if the master is silent for too long."
+    return "If the master is silent, the first standby in line takes over."
 
 
 def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:

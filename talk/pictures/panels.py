@@ -9,6 +9,7 @@ from typing import Final
 from talk.pictures.answers import paint_workload_totals
 from talk.pictures.nodes import has_master
 from talk.pictures.tiles import paint_centred
+from talk.pictures.views.clients import paint_client_lanes
 from tui.draw.cluster_drawing import Arrow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
@@ -142,9 +143,8 @@ def paint_clients(scene: Scene, width: int, height: int) -> Frame:
     """Draw the Clients panel, or only the totals for a recording that has no writes by node."""
     if not scene.view.clients.lanes:
         return paint_workload_totals(scene, width, height)
+    if (large := paint_client_lanes(scene, width, height)) is not None:
+        return large
     frame = Frame(width, height)
-    lanes = len(scene.view.clients.lanes)
-    lane_rows = 2 if height >= 2 * lanes + 3 else 1
-    rows = min(height, lane_rows * lanes + 3)
-    paint_clients_panel(frame, scene, Box(0, (height - rows) // 2, width, rows))
+    paint_clients_panel(frame, scene, Box(0, 0, width, height))
     return frame

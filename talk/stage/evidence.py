@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from functools import cached_property
 from typing import Final, TypeVar
 
 from msgspec import Struct
@@ -34,7 +35,10 @@ from cluster.facts import (
     WritesDiscarded,
 )
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
 from cluster.values.steps import StepState
+from tui.status.state.coverage import most_common_ring
+from tui.status.stories.sequence import SequenceDiagram
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
@@ -113,6 +117,16 @@ class FactStatistics:
         """Number of finished audits."""
         self.silence_us = self._silent_us = 0
         """The longest and the current period without a successful operation, in microseconds."""
+
+    @cached_property
+    def first_ring(self) -> RingTable | None:
+        """The ring that most nodes had at the start time."""
+        return most_common_ring(self.view.nodes, self.at)
+
+    @property
+    def room_counts(self) -> dict[str, RoomCounted]:
+        payloads = (fact.payload for fact in self.rooms_counted.values())
+        return {each.room: each for each in payloads if isinstance(each, RoomCounted)}
 
     def observe(self, facts: Iterable[Fact]) -> None:
         for fact in facts:
@@ -220,3 +234,5 @@ class ClusterStats(Struct, frozen=True):
     view: ClusterView
     now: int
     since: FactStatistics
+    examples: dict[str, SequenceDiagram] = {}
+    """The examples that the slide has found for its sequence diagrams."""

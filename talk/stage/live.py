@@ -155,11 +155,12 @@ class LiveBackend:
 
         options = DemoOptions(
             nodes=spec.nodes,
-            profile=self.profile,
+            profile=spec.profile or self.profile,
             seed=self.seed,
             answers_per_s=max(1.0, spec.answers_per_s),
             architecture=spec.architecture,
             rooms=spec.rooms,
+            pinned_players=spec.pinned_players,
         )
         self._demo = demo = Demo(options, on_fact)
         self._need = spec

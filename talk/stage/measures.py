@@ -22,7 +22,10 @@ from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact, RoomCounted
 from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
+from talk.deck.vocabulary import RECOVERY_STAGES
 from talk.stage.evidence import REPORTS, UNKNOWN, ClusterStats, MeasuredValue
+from tui.scene import Scene
+from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
 from tui.status.state.coverage import live_replica_histogram, most_common_ring, replicas_per_member
@@ -74,6 +77,37 @@ def lost_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     if load is None or not evidence.since.audits or load.unreadable < 0:
         return UNKNOWN
     return MeasuredValue(float(load.unreadable), load.audited, "answers read back")
+
+
+def lost_writes_through_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    audit = evidence.view.clients.audit
+    if audit is None or not evidence.since.audits:
+        return UNKNOWN
+    lost = sum(span.count for span in audit.spans if (span.node, span.state) == (args[0], "lost"))
+    return _measured_or_unknown(lost, audit.checked, "answers read back")
+
+
+def current_outage_of_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    lane = evidence.view.clients.lanes.get(args[0])
+    if lane is None:
+        return UNKNOWN
+    return MeasuredValue(lane.totals.current_outage_us / 1e6, 1, "node")
+
+
+def traced_arrow_count(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    diagram = evidence.examples.get(args[0])
+    if diagram is None:
+        return UNKNOWN
+    return MeasuredValue(float(sum(row.is_arrow for row in diagram.rows)), 1, "example")
+
+
+def finished_stage_count(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    """Return 1 if the picture of the recovery shows a stage as finished, and otherwise 0."""
+    scene = Scene(view=evidence.view, now=evidence.now)
+    if (incident := displayed_incident(scene)) is None:
+        return UNKNOWN
+    states = {stage.name: stage_state(stage) for stage in incident_stages(scene, incident)}
+    return MeasuredValue(float(states.get(RECOVERY_STAGES[args[0]]) == "finished"), 1, "incident")
 
 
 def _measured_or_unknown(value: float, total: int, total_unit: str) -> MeasuredValue:
@@ -521,6 +555,10 @@ MEASURES: Final = _index_by_name(
     Measure("availability", (), "%", "share of finished operations that succeeded", availability, ideal=100),
     Measure("silence", (), "s", "longest period without a successful operation", longest_outage),
     Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost_writes, noun="lost"),
+    _parameterized_measure("lost-on", NODE, "", "lost answers that {} had acknowledged", lost_writes_through_node, noun="lost"),
+    _parameterized_measure("outage-on", NODE, "s", "time for which the writes through {} have been failing", current_outage_of_node),
+    _parameterized_measure("traced", ("EXAMPLE",), "", "arrows in the slide's sequence diagram of {}", traced_arrow_count),
+    _parameterized_measure("finished", ("STAGE",), "", "1 if {} has finished in the latest recovery", finished_stage_count),
     Measure("hints", (), "", "hints stored for unreachable nodes", pending_hint_count, noun="hint(s)", preposition="at"),
     _parameterized_measure("hints-for", NODE, "", "hints stored for {}", pending_hints_for_node, noun="hint(s)", preposition="at"),
     Measure("hints-stored", (), "", "traced writes that a fallback node stored as hints", hints_stored, noun="hint(s)", preposition="in"),

@@ -108,9 +108,10 @@ class SimulatedBackend:
             rooms=spec.rooms,
             architecture=spec.architecture,
             answers_per_s=spec.answers_per_s,
-            profile=self.profile,
+            profile=spec.profile or self.profile,
         )
         self._watched = watched = AuditedSimulation(setup)
+        watched.players.is_pinned = spec.pinned_players
         progress(f"{spec.nodes} simulated nodes")
         watched.world.run(START + WORKLOAD_START_US)
         description = "the nodes to agree"

@@ -104,6 +104,10 @@ class QuizClients(KeyClients):
         """Whether audits start periodically, and report their results."""
         self.counts = 0
         """Number of completed room counts."""
+        self.is_pinned = False
+        """Whether each answer goes to the next node in turn, and is never retried on another node.
+        Such players don't read, and an audit checks all their answers, so nodes are comparable.
+        """
 
     def start(self) -> None:
         if self._every_us:
@@ -123,7 +127,7 @@ class QuizClients(KeyClients):
         """Start one random read or write."""
         self._turn += 1
         rng = self._rng
-        if rng.random() < READS:
+        if not self.is_pinned and rng.random() < READS:
             self._read(rng.randrange(KEYS_MAX))
         else:
             self._write(self._turn % KEYS_MAX)
@@ -166,7 +170,22 @@ class QuizClients(KeyClients):
         request = PutRequest(
             _key_name(key_index).encode(), value.encode(), "text/plain", entry.context
         )
-        self.send_with_retries(op, request, self._rng, on_done)
+        if self.is_pinned:
+            self._send_to_next_node(op, request, on_done)
+        else:
+            self.send_with_retries(op, request, self._rng, on_done)
+
+    def _send_to_next_node(
+        self, operation: KeyOperation, request: Request, on_done: Callable[[KeyOperation], None]
+    ) -> None:
+        def after_attempt(_operation: KeyOperation) -> None:
+            if not operation.ended:
+                self.give_up(operation)
+            on_done(operation)
+
+        self._skipped = ()
+        node = self.names[self._turn % len(self.names)]
+        self.send_request(node, operation, request, after_attempt)
 
     def _read(self, key_index: int) -> None:
         def on_done(op: KeyOperation) -> None:
@@ -252,7 +271,7 @@ class QuizClients(KeyClients):
         indexes.sort(key=lambda index: _key_name(index) != self._lost_key)
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
-        chosen = indexes[: AUDIT_MAX + self._audits % 2]
+        chosen = indexes if self.is_pinned else indexes[: AUDIT_MAX + self._audits % 2]
         # A read that overlaps a write may return the earlier value.
         valid_before = {index: self._ledger[index].valid_values() for index in chosen}
         remaining = len(chosen)

@@ -12,7 +12,7 @@ from typing import Final, Protocol, get_args
 
 from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote_for_error
 from talk.deck.model import ALL, Predicate, Relation
-from talk.deck.vocabulary import BEAM
+from talk.deck.vocabulary import BEAM, RECOVERY_STAGES, SEQUENCES
 
 RELATIONS: Final[tuple[Relation, ...]] = get_args(Relation)
 _NAME: Final = re.compile(r"[a-z][a-z0-9-]*")
@@ -113,6 +113,10 @@ def _check_measure_arguments(
                 line,
                 f"invalid node name {quote_for_error(arg)} for `{name}`; use a name such as n4",
             )
+        if kind == "EXAMPLE":
+            source.parse_keyword(arg, SEQUENCES, line, "example")
+        if kind == "STAGE":
+            source.parse_keyword(arg, RECOVERY_STAGES, line, "recovery stage")
         if kind == "ROOM" and not parse_room_number(arg):
             raise source.error(
                 line,

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.config import PROFILES
 from cluster.values.fault_actions import FAULT_VERBS, InvalidFaultError
 from cluster.values.steps import ANY, CLIENT, STEP_SYNTAX, parse_step
 from talk.deck.grammar.conditions import (
@@ -49,6 +50,8 @@ from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
 TRIGGERS: Final = ("enter", "key", "after", "at")
+START_OPTIONS: Final = ("nodes", "architecture", "rooms", "answers", "players", "profile")
+PLAYERS: Final = ("roaming", "pinned")
 NODES_MAX: Final = 30
 """Maximum number of nodes on a slide, which is the limit for a local cluster."""
 COUNT_MAX: Final = 100_000
@@ -163,8 +166,8 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
     fields: dict[str, str] = {}
     for word in (word for word in words if word != "fresh"):
         key, _, value = word.partition("=")
-        if key not in ("nodes", "architecture", "rooms", "answers"):
-            hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
+        if key not in START_OPTIONS:
+            hint = suggest_keyword(key, (*START_OPTIONS, "fresh"))
             raise source.error(line, f"unknown start option {quote_for_error(word)}; {hint}")
         if key in fields:
             raise source.error(line, f"{key} is given twice")
@@ -172,6 +175,12 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
     base = ClusterSpec()
     nodes, rooms = fields.get("nodes", str(base.nodes)), fields.get("rooms", str(base.rooms))
     architecture = fields.get("architecture", base.architecture)
+    players = source.parse_keyword(
+        fields.get("players", PLAYERS[0]), PLAYERS, line, "kind of players"
+    )
+    profile = None
+    if "profile" in fields:
+        profile = source.parse_keyword(fields["profile"], tuple(PROFILES), line, "profile")
     return ClusterSpec(
         nodes=_parse_integer(source, nodes, 1, NODES_MAX, "nodes", line),
         architecture=source.parse_keyword(architecture, ARCHITECTURES, line, "architecture"),
@@ -179,6 +188,8 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
         answers_per_s=_parse_rate(source, fields.get("answers", f"{base.answers_per_s:g}"), line),
         fresh="fresh" in words,
         line=line,
+        profile=profile,
+        pinned_players=players == "pinned",
     )
 
 

@@ -16,6 +16,8 @@ from talk.deck.vocabulary import (
     LIVES,
     OVERLAYS,
     PLACES,
+    RECOVERY_STAGES,
+    SEQUENCES,
     STOPS,
     DiagramKind,
 )
@@ -27,6 +29,7 @@ _SUBJECTS: Final = {
     BEAM: ("BEAM diagram", BEAM_PICTURES),
     "overlay": ("overlay wave", OVERLAYS),
     "architecture": ("architecture", STOPS),
+    "sequence": ("example", SEQUENCES),
 }
 """For each diagram with a fixed choice of arguments: their name in errors, and the valid values."""
 
@@ -66,9 +69,23 @@ def parse_diagram(
         )
     if kind.name == "bars":
         _check_bar_chart_options(source, options, line)
-    elif "with" in options:
-        source.parse_keyword(options["with"], COMPANIONS, line, "`with` diagram")
+    else:
+        _check_options(source, options, line)
+    if kind.name == "sequence" and "arrows" in options and not subject:
+        raise source.error(line, "`arrows` needs an example, as in `sequence write arrows=2`")
     return Diagram(kind.name, subject, options, place, line)
+
+
+def _check_options(source: DeckSource, options: dict[str, str], line: int) -> None:
+    if "with" in options:
+        source.parse_keyword(options["with"], COMPANIONS, line, "`with` diagram")
+    if "stage" in options:
+        source.parse_keyword(options["stage"], RECOVERY_STAGES, line, "recovery stage")
+    if "with" in options and "stage" in options:
+        raise source.error(line, "`with` and `stage` both add a second diagram; remove one of them")
+    if not re.fullmatch(r"[0-9]{1,2}", arrows := options.get("arrows", "0")):
+        message = f"arrows must be a whole number from 0 to 99, not {quote_for_error(arrows)}"
+        raise source.error(line, message)
 
 
 def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: int) -> None:

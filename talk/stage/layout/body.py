@@ -14,12 +14,13 @@ from msgspec.structs import replace
 from talk.deck.model import Block, Diagram
 from talk.pictures.big_font import render_large_text
 from talk.pictures.slide import CLUSTER_INDEPENDENT, paste_frame, placeholder_frame, render_diagram
-from talk.stage.layout.lines import Line, Span, blank_lines, centred, draw_lines, wrap
+from talk.stage.layout.lines import Line, Span, blank_lines, centred, draw_lines, plain_text, wrap
 from talk.stage.layout.results import claim_bars, lay_out_caption, lay_out_claims
 from talk.stage.layout.scene import SlideScene
 from talk.stage.layout.text import lay_out_blocks, lay_out_columns
 from tui.draw.frame import CellStyle, Frame
 from tui.draw.panel import Box
+from tui.view.format import counted
 
 AIR_MAX: Final = 2
 """Maximum number of blank lines between the blocks of a slide without a diagram."""
@@ -50,7 +51,8 @@ def paint_body(frame: Frame, stage: SlideScene, box: Box) -> None:
         line
         for block in footnotes
         for line in lay_out_blocks([block], stage.step, box.width, centre=False)
-    ][: box.height // 3]
+    ]
+    notes = _cut_to_fit(notes, box.height // 3, box.width)
     box, notes_box = box.split_bottom(len(notes))
     draw_lines(frame, notes, notes_box.x, notes_box.y, notes_box.bottom)
     stage = _with_code_if_it_fits(stage, box)
@@ -91,6 +93,16 @@ def _join_sections(*sections: list[Line], gap: int = 1) -> list[Line]:
     return [line for lines in sections if lines for line in (*blank_lines(gap), *lines)][gap:]
 
 
+def _cut_to_fit(lines: list[Line], rows: int, width: int) -> list[Line]:
+    """Return the lines that fit. If any text is cut off, the last row says how much."""
+    rows = max(1, rows)
+    if not any(plain_text(line).strip() for line in lines[rows:]):
+        return lines[:rows]
+    hidden = sum(1 for line in lines[rows - 1 :] if plain_text(line).strip())
+    marker = [Span(f"… {counted(hidden, 'more line')}", CellStyle("warn", bold=True))]
+    return [*lines[: rows - 1], *centred([marker], width)]
+
+
 def _draw_in_middle(frame: Frame, lines: list[Line], box: Box) -> None:
     draw_lines(frame, lines, box.x, box.y + max(0, box.height - len(lines)) // 2, box.bottom)
 
@@ -104,7 +116,7 @@ def _paint_text_only(frame: Frame, stage: SlideScene, box: Box) -> None:
     widest = 1 if stage.slide.centred or box.height < 24 else AIR_MAX
     layouts = (_lay_out_slide_text(stage, box.width, spacing) for spacing in range(widest, 0, -1))
     lines = next((lines for lines in layouts if len(lines) + 2 <= available), None)
-    lines = (lines or _lay_out_slide_text(stage, box.width))[: max(0, available)]
+    lines = _cut_to_fit(lines or _lay_out_slide_text(stage, box.width), available, box.width)
     heading = (
         _lay_out_heading(frame, stage, box.width, available - len(lines))
         if stage.slide.centred
@@ -153,7 +165,7 @@ def _lay_out_large_title(title: str, width: int, height: int) -> list[Line]:
 
 
 def _is_diagram_beside_text(stage: SlideScene, diagram: Diagram, box: Box) -> bool:
-    if diagram.place != "right" or "with" in diagram.options:
+    if diagram.place != "right" or "with" in diagram.options or "stage" in diagram.options:
         return False
     if any(block.kind in ("code", "table") or block.column for block in stage.blocks):
         return False
@@ -172,7 +184,7 @@ def _paint_side_by_side(frame: Frame, stage: SlideScene, diagram: Diagram, box: 
         lay_out_caption(stage, width, max_lines=4, centre=False),
     )
     text = lay_out_blocks(_non_footnote_blocks(stage), stage.step, width, centre=False)
-    text = text[: max(0, box.height - len(results) - 1)]
+    text = _cut_to_fit(text, box.height - len(results) - 1, width)
     _draw_in_middle(frame, _join_sections(text, results, gap=2 if box.height >= 24 else 1), left)
     _paint_diagram(frame, stage, diagram, right)
 
@@ -180,7 +192,7 @@ def _paint_side_by_side(frame: Frame, stage: SlideScene, diagram: Diagram, box: 
 def _paint_stacked(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) -> None:
     """Draw the text at the top, the diagram in the middle, and the results at the bottom."""
     text = _lay_out_slide_text(stage, box.width) if diagram.place != "whole" else []
-    text = text[: max(0, box.height - PICTURE_MIN)]
+    text = _cut_to_fit(text, box.height - PICTURE_MIN, box.width)
     caption = lay_out_caption(stage, box.width)
     results = [*caption, *lay_out_claims(stage, box.width)]
     if box.height - len(text) - len(results) < PICTURE_MIN:
@@ -189,7 +201,8 @@ def _paint_stacked(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) 
     spare_rows = rows - _preferred_diagram_rows(diagram, rows)
     below = 1 if results and spare_rows >= 1 else 0
     above = 1 if text and spare_rows - below >= 1 else 0
-    rows_max = rows if "with" in diagram.options else ROWS_MAX.get(diagram.kind, rows)
+    has_companion = "with" in diagram.options or "stage" in diagram.options
+    rows_max = rows if has_companion else ROWS_MAX.get(diagram.kind, rows)
     rows = max(0, min(rows - above - below, rows_max))
     spare_rows = box.height - len(text) - above - rows - below - len(results)
     y = draw_lines(frame, text, box.x, box.y + max(0, spare_rows) // 2, box.bottom) + above

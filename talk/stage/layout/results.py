@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from talk.deck.model import DeckClaim
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
 from talk.stage.claims import (
     ClaimResult,
@@ -13,7 +14,7 @@ from talk.stage.claims import (
     status_symbol,
 )
 from talk.stage.evidence import REPORTS
-from talk.stage.layout.lines import Line, Span, centred, indented, wrap
+from talk.stage.layout.lines import Line, Span, blank_lines, centred, indented, wrap
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
@@ -37,8 +38,8 @@ def shows_claims_as_bars(stage: SlideScene) -> bool:
 def claims_to_display(stage: SlideScene) -> list[ClaimResult]:
     """Return the claims to list on the slide.
 
-    If a diagram already shows a claim, as a bar or as the result of an experiment, the claim is
-    listed only if it failed or its outcome is unknown. No claims are listed while the slide shows
+    If a diagram already shows a claim, the claim is listed only
+    if it failed or its outcome is unknown. No claims are listed while the slide shows
     code in place of the diagram.
     """
     if stage.live is None and stage.slide.alternates_code_and_diagram:
@@ -46,9 +47,20 @@ def claims_to_display(stage: SlideScene) -> list[ClaimResult]:
     return [
         result
         for result in stage.results
-        if result.state in ("broken", "unknown")
-        or not (result.claim.pair or shows_claims_as_bars(stage))
+        if result.state in ("broken", "unknown") or not _is_shown_by_diagram(stage, result.claim)
     ]
+
+
+def _is_shown_by_diagram(stage: SlideScene, claim: DeckClaim) -> bool:
+    """An `until` claim describes what the audience is looking at, if there is a diagram."""
+    if claim.when == "until" and stage.live is not None:
+        return True
+    return bool(claim.pair) or shows_claims_as_bars(stage)
+
+
+def _would_give_away_result(result: ClaimResult) -> bool:
+    """Return whether a claim is about something that hasn't started to happen."""
+    return result.state == "pending" and not result.deadline
 
 
 def claim_bars(stage: SlideScene) -> tuple[Bar, ...]:
@@ -63,7 +75,7 @@ def claim_bars(stage: SlideScene) -> tuple[Bar, ...]:
             BEAM_ROLE if predicate.beam else MODEL_ROLE,
         )
         for result in stage.results
-        if (predicate := result.claim.predicate) is not None
+        if (predicate := result.claim.predicate) is not None and result.claim.when != "until"
     )
 
 
@@ -89,7 +101,9 @@ def lay_out_claims(
     for result, value in zip(claims, values, strict=True):
         ink = CellStyle(status_style(result), bold=True)
         mark = Span(status_symbol(result, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
-        if is_table:
+        if _would_give_away_result(result):
+            lines += blank_lines(1 if is_table else 2)  # The diagram keeps its size.
+        elif is_table:
             text = Span(pad_to_width(result.text, text_column + 2), CellStyle("title"))
             lines.append([mark, text, Span(value, ink)])
         else:

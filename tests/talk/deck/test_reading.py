@@ -178,7 +178,7 @@ def test_every_verb_is_parsed(name: str) -> None:
 def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
-    subject = (subjects | {"[STOP]": "standby"}).get(kind.synopsis, "")
+    subject = (subjects | {"[STOP]": "standby", "[EXAMPLE]": "probe"}).get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
     (live,) = read(fenced("live", f"{name} {subject} source=9 place=whole")).slides[0].diagrams
     assert live == Diagram(name, subject, {"source": "9"}, "whole", 2)

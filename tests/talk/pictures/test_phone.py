@@ -22,7 +22,8 @@ def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> N
     assert "lost, of 1,000 answers read back" in text
     assert GOT_IT in text
     assert all(
-        row.rstrip() in text for row in render_large_text("0", 60, WORD) or ["nothing is drawn"]
+        row.rstrip() in text
+        for row in render_large_text("None", 60, 2 * WORD) or ["nothing is drawn"]
     )
     before = "\n".join(paint_quiz_player_phone(None, width, height).lines())
     assert "answers" not in before

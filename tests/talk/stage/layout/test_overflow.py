@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from talk.stage.painting import overflow_warnings
+from talk.stage.painting import SlideScene, overflow_warnings, paint_slide
 from tests.talk.deck.writing import fenced, read
+from tui.scene import Scene
+from tui.view.model import ClusterView
 
 TITLE = "T\n===\n\n"
 
@@ -38,7 +40,7 @@ def test_content_that_fits_has_no_warning(text: str) -> None:
     ("text", "line", "what"),
     [
         ("T" * 75 + "\n===\n", 1, "the title is cut, from"),
-        (TITLE + fenced("code", "x = 1\n" * 19 + "y"), 4, "this code is cut, from “y” on"),
+        (TITLE + fenced("code", "x = 1\n" * 19 + "y"), 4, "this code is cut, from “x” on"),
         (TITLE + "x" * 2000, 4, "this text is cut"),
         (TITLE + "\n\n".join(f"line{n}" for n in range(12)), 24, "from “line10” on, at 80x24"),
         (TITLE + "- word\n" * 14 + "\n" + fenced("live", "events"), 17, "this item is cut"),
@@ -75,3 +77,12 @@ def test_every_picture_and_caption_is_checked() -> None:
     cue = 'show events\nsay "short"\nhold\nsay "' + "long " * 60 + 'end"'
     found = messages(TITLE + fenced("live", "matrix") + fenced("cue", cue))
     assert {line for line, _ in found} == {4 + 3 + 4}
+
+
+@pytest.mark.parametrize("diagram", ["", fenced("live", "events"), fenced("live", "ring")])
+def test_slide_says_how_many_lines_are_cut_off(diagram: str) -> None:
+    (slide,) = read(TITLE + "- word\n" * 40 + "\n" + diagram).slides
+    live = slide.diagrams[0] if diagram else None
+    stage = SlideScene(slide, 0, 1, Scene(view=ClusterView(), now=1), live=live)
+    text = "\n".join(paint_slide(stage, 100, 30).lines())
+    assert f"… {40 - text.count('word')} more lines" in text

@@ -1,0 +1,84 @@
+"""The Ownership table with large rows: the ring unrolled, with one block for each replica.
+
+The replicas that have moved since the slide began stay highlighted.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.snapshot import RingTable
+from talk.pictures.nodes import paint_node_tile
+from talk.pictures.tiles import paint_centred, paint_legend, paint_tile, supports_half_blocks
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.ownership import paint_ownership
+from tui.screens.panels.ring_state import ring_state
+from tui.status.state.coverage import node_state
+from tui.status.state.placement import partitions_by_node
+from tui.view.format import counted
+
+NODE_WIDTH_MIN: Final = 4
+NODE_WIDTH_MAX: Final = 10
+FIGURE_WIDTH: Final = 17
+
+
+def paint_owners(scene: Scene, width: int, height: int, *, earlier_ring: RingTable | None = None) -> Frame:
+    """Draw which node has which partitions, and what has changed since `earlier_ring`."""
+    frame, ring = Frame(width, height), ring_state(scene).table
+    owned = partitions_by_node(ring) if ring is not None else {}
+    if ring is None or width < ring.partitions + 2 * NODE_WIDTH_MIN or height < len(owned) + 2:
+        paint_ownership(frame, scene, Box(0, 0, width, height), None)
+        return frame
+    before = partitions_by_node(earlier_ring or ring)
+    pitch = min(3, (height - 2) // len(owned))
+    node_width = min(NODE_WIDTH_MAX, (width - ring.partitions) // 2)
+    left = max(0, width - node_width - ring.partitions - FIGURE_WIDTH - 2) // 2
+    top = (height - 2 - pitch * len(owned)) // 2
+    row = Box(left + node_width + 1, top + 1, ring.partitions, 3 if pitch == 3 else 1)
+    heading = f"The ring, unrolled: {ring.partitions} partitions × {counted(ring.replicas, 'owner')}"
+    paint_centred(frame, row, top, heading, "title", bold=True)
+    moved = 0
+    for name, partitions in owned.items():
+        if node := scene.view.nodes.get(name):
+            state = node_state(scene.view, name, scene.now)
+            paint_node_tile(frame, scene, node, state, row._replace(x=left, width=node_width))
+        earlier = before.get(name, frozenset())
+        _paint_replicas(frame, scene, row, partitions, earlier)
+        moved += len(partitions - earlier)
+        row = row._replace(y=row.y + pitch)
+    paint_legend(frame, row.y, _legend(scene, moved, sum(map(len, owned.values()))))
+    return frame
+
+
+def _paint_replicas(
+    frame: Frame, scene: Scene, row: Box, owned: frozenset[int], earlier: frozenset[int]
+) -> None:
+    middle = row.y + row.height // 2
+    for partition in owned:
+        role = "band" if partition in earlier else "title"
+        block = Box(row.x + partition, row.y, 1, row.height)
+        if supports_half_blocks(scene):
+            paint_tile(frame, block, [], role, half_blocks=True)
+        else:
+            frame.text(block.x, middle, "#" if partition in earlier else "+", role)
+    for partition in earlier - owned:
+        frame.text(row.x + partition, middle, SETS[scene.glyphs].left, "title", bold=True)
+    figures = [counted(len(owned), "replica"), str(len(owned))]
+    if change := len(owned) - len(earlier):
+        figures.insert(0, f"{figures[0]} ({change:+})")
+    figure = first_fitting(figures, frame.width - row.right - 1)
+    frame.text(row.right + 1, middle, figure, "title", bold=True)
+
+
+def _legend(scene: Scene, moved: int, total: int) -> list[StyledText]:
+    stayed, arrived = "██" if supports_half_blocks(scene) else "#+"
+    if not moved:
+        return [[(stayed, "band"), (f" one of {total} replicas", "muted")]]
+    return [
+        [(f"{arrived} {moved} of {total} replicas moved", "title")],
+        [(SETS[scene.glyphs].left, "title"), (" from here", "muted")],
+        [(stayed, "band"), (" stayed", "muted")],
+    ]

@@ -1,0 +1,62 @@
+"""A sequence diagram with large participants, which the speaker reveals arrow by arrow."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.messages.sequence_diagram import paint_large_row
+from tui.status.state.coverage import node_state
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+
+TILE_WIDTH_MAX: Final = 20
+ROW_PITCH_MAX: Final = 4
+ROOMY_HEIGHT: Final = 11
+"""Height from which the participants' tiles have three rows."""
+
+
+def revealed_rows(diagram: SequenceDiagram, arrows: int | None) -> list[SequenceRow]:
+    """Return the first `arrows` arrows, or all arrows, with the decisions that follow them."""
+    rows: list[SequenceRow] = []
+    arrows_seen = 0
+    for row in diagram.rows:
+        arrows_seen += row.is_arrow
+        if arrows is not None and arrows_seen > arrows:
+            break
+        rows.append(row)
+    return rows
+
+
+def paint_large_sequence(
+    scene: Scene, diagram: SequenceDiagram, arrows: int | None, width: int, height: int
+) -> Frame:
+    """Draw one lifeline for each of the diagram's roles. Revealing an arrow moves no other row,
+    unless the diagram has to scroll.
+    """
+    frame = Frame(width, height)
+    header, body = Box(0, 0, width, height).split_top(3 if height >= ROOMY_HEIGHT else 1)
+    gap = width // len(diagram.roles)
+    columns = {name: gap // 2 + place * gap for place, name in enumerate(diagram.roles)}
+    tile_width = min(TILE_WIDTH_MAX, gap - 1)
+    for name, x in columns.items():
+        label, fill, lifeline = name, "node.bg", "│"
+        if name == CLIENT:
+            fill = "done.bg"
+        elif name not in diagram.senders and not node_state(scene.view, name, scene.now).healthy:
+            label, fill, lifeline = f"{SETS[scene.glyphs].dead} {name}", "bad", "╎"
+        tile = Box(x - tile_width // 2, 0, tile_width, header.height)
+        lines = [label, diagram.roles[name]]
+        paint_tile(frame, tile, lines, fill, half_blocks=supports_half_blocks(scene))
+        for y in range(body.y, body.bottom):
+            frame.text(x, y, lifeline, "thread")
+    gaps = max(1, len(diagram.rows) - 1)
+    pitch = max(1, min(ROW_PITCH_MAX, (body.height - 1) // gaps))
+    y = body.y + max(0, body.height - 1 - gaps * pitch) // 2
+    for row in revealed_rows(diagram, arrows)[-body.height :]:
+        paint_large_row(frame, body, row, columns, y, ascii_only=scene.glyphs == "ascii")
+        y += pitch
+    return frame

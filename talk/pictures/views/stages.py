@@ -1,0 +1,77 @@
+"""The stages of a recovery as large tiles, which the speaker advances one by one.
+
+Several stages take only milliseconds. A slide therefore names the stage that the speaker is
+explaining, and the later stages stay blank even if the cluster has already passed them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.model import IncidentStage
+from talk.deck.vocabulary import RECOVERY_STAGES
+from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting
+from tui.scene import Scene
+from tui.screens.panels.stages import (
+    displayed_incident,
+    format_stage_duration,
+    incident_stages,
+    stage_count_text_and_verb,
+    stage_state,
+    stage_symbol,
+    stage_titles,
+)
+
+STAGE_TILE_ROWS: Final = 4
+"""Height of a tile and its figure, in rows."""
+
+
+def paint_stage_tiles(scene: Scene, width: int, height: int, *, current: str) -> Frame:
+    """Draw the stages of the latest incident. `current` is a key of `RECOVERY_STAGES`."""
+    frame = Frame(width, height)
+    order = list(RECOVERY_STAGES.values())
+    position = order.index(RECOVERY_STAGES[current])
+    stages = [s for s in incident_stages(scene, displayed_incident(scene)) if _has_tile(s)]
+    titles = stage_titles(scene, stages)
+    text_columns = sum(map(len, titles))
+    padding = (width + 1 - text_columns) // len(stages)
+    x = (width + 1 - text_columns - padding * len(stages)) // 2
+    for stage, title in zip(stages, titles, strict=True):
+        tile = Box(x, (height - STAGE_TILE_ROWS) // 2, max(1, len(title) + padding - 1), 3)
+        is_current = order.index(stage.name) == position
+        fill = "bar.bg"
+        if order.index(stage.name) <= position and stage_state(stage) != "later":
+            fill = _fill(stage, is_current=is_current)
+            figure = first_fitting(_figures(scene, stage), tile.width)
+            role = "title" if is_current else "muted"
+            paint_centred(frame, tile, tile.bottom, figure, role, bold=is_current)
+        paint_tile(frame, tile, [title], fill, half_blocks=supports_half_blocks(scene))
+        x = tile.right + 1
+    return frame
+
+
+def _has_tile(stage: IncidentStage) -> bool:
+    if stage.name == "rebuilt":  # Most nodes return before they are removed from the ring.
+        return stage_state(stage) not in ("later", "skipped")
+    return stage.name in RECOVERY_STAGES.values()
+
+
+def _fill(stage: IncidentStage, *, is_current: bool) -> str:
+    if stage_state(stage) == "failed":
+        return "bad"
+    if not is_current:
+        return "done.bg"
+    if stage.name == "one view" and stage_state(stage) == "finished":
+        return "good"
+    return "warn"
+
+
+def _figures(scene: Scene, stage: IncidentStage) -> tuple[str, ...]:
+    if stage_state(stage) == "skipped":
+        return ("skipped",)
+    amount, _ = stage_count_text_and_verb(stage)
+    figure = amount or format_stage_duration(scene, stage)
+    symbol = stage_symbol(scene, stage)
+    return f"{symbol} {figure}", figure, symbol

@@ -1,0 +1,191 @@
+"""Finds the examples for a slide's sequence diagrams among the cluster's traced messages.
+
+The speaker's notes explain a diagram arrow by arrow, so an example must have exactly the expected
+messages. A slide keeps the first example that it finds, because the trace holds only a few seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import MS
+from cluster.facts import (
+    Fact,
+    HintsDelivered,
+    HintStored,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+    ProbeMissed,
+    ReadRepaired,
+)
+from cluster.values.members import NodeId
+from talk.deck.model import Slide, diagrams_of
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
+from tui.status.stories.story import SETTLED_US, CausalTrace, build_trace
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.message_rates import message_family_of
+from tui.view.model import ClusterView
+
+SEARCH_EVERY_US: Final = 200 * MS
+_WRITE: Final = ["request", "request", "request", "reply", "decision", "reply", "reply"]
+"""The rows of a write whose coordinator is a replica, and responds after one acknowledgement."""
+_PROBE: Final = ["ping", "pingreq", "ping", "ack", "ack"]
+
+
+class SequenceExamples:
+    """The examples that one slide has found, by the subject of their `sequence` diagram."""
+
+    def __init__(self, slide: Slide, since: int) -> None:
+        self.found: dict[str, SequenceDiagram] = {}
+        self._wanted = {d.subject for d in diagrams_of(slide) if d.kind == "sequence" and d.subject}
+        self._since = since
+        self._searched_at = 0
+
+    def search(self, view: ClusterView, now: int) -> None:
+        missing = self._wanted - self.found.keys()
+        if "handoff" in missing:
+            missing.discard("comparison")  # It must show the node that has returned.
+        if not missing or now - self._searched_at < SEARCH_EVERY_US:
+            return
+        self._searched_at = now
+        search = _Search(view, self._since, now)
+        candidates = {
+            "write": search.writes(with_hint=False),
+            "hint": search.writes(with_hint=True),
+            "probe": search.indirect_probes(),
+            "handoff": search.handoffs(self.found.get("hint")),
+            "comparison": search.tree_comparisons(self.found.get("handoff")),
+        }
+        for subject in missing:
+            if (diagram := next(candidates[subject], None)) is not None:
+                self.found = {**self.found, subject: diagram}
+
+
+class _Search:
+    def __init__(self, view: ClusterView, since: int, now: int) -> None:
+        self._view, self._since, self._now = view, since, now
+        self._index = TraceIndex(view.trace, since)
+
+    def _traces(self, roots: Iterable[Fact]) -> Iterator[CausalTrace]:
+        for root in roots:
+            if self._since <= root.at <= self._now - SETTLED_US:
+                yield build_trace(self._index, root, self._now)
+
+    def writes(self, *, with_hint: bool) -> Iterator[SequenceDiagram]:
+        """Yield writes to three replicas, or to two replicas and a fallback node."""
+        roots = self._index.operation_starts()
+        if with_hint:
+            hints = self._index.facts_between(self._since, self._now)
+            if not any(isinstance(fact.payload, HintStored) for fact in hints):
+                return
+        for trace in self._traces(roots):
+            kinds = [arrow.kind for arrow in trace.arrows if arrow.received]
+            if sorted(kinds) != ["replicawrite"] * 2 + ["replicawritten"] * 2:
+                continue
+            diagram = sequence_diagram_of(trace, self._view)
+            if [row.shape for row in diagram.rows] != _WRITE:
+                continue
+            receivers = [diagram.roles[row.target] for row in diagram.rows[1:3]]
+            if receivers == ["replica", "fallback" if with_hint else "replica"]:
+                yield _as_quiz_answer(diagram)
+
+    def indirect_probes(self) -> Iterator[SequenceDiagram]:
+        """Yield lost probes that another node completed. Only that helper's messages are kept."""
+        misses = [f for f in self._index.suspicion_facts() if isinstance(f.payload, ProbeMissed)]
+        pings = [cause for miss in misses for cause in self._index.causes(miss)]
+        for trace in self._traces(pings):
+            acks = [a for a in trace.arrows if a.kind == "ack" and a.to == trace.about]
+            if not acks or not acks[0].received or not trace.arrows[0].lost:
+                continue
+            path = trace.transitive_causes(acks[0].sent)
+            if [arrow.kind for arrow in trace.arrows if arrow.sent in path] != _PROBE:
+                continue
+            diagram = sequence_diagram_of(trace, self._view)
+            ping, *later = (row for row in diagram.rows if row.fact.id in path)
+            rows = _labelled(ping, "ping: lost"), *later
+            roles = {trace.about: "prober", rows[1].target: "helper", rows[0].target: "target"}
+            yield replace(diagram, rows=rows, roles=roles)
+
+    def handoffs(self, hint: SequenceDiagram | None) -> Iterator[SequenceDiagram]:
+        """Yield deliveries of hints. A delivery that continues the diagram `hint` comes first."""
+        facts = list(self._index.facts_between(self._since, self._now))
+        routes = {
+            (f.node, f.payload.target) for f in facts if isinstance(f.payload, HintsDelivered)
+        }
+        writes = [fact for fact in facts if self._is_hint_delivery(fact, routes)]
+        earlier_roles = hint.roles if hint is not None else {}
+        writes.sort(key=lambda fact: earlier_roles.get(fact.node) != "fallback")
+        if writes and writes[0].at > self._now - SETTLED_US:
+            return
+        for trace in self._traces(writes):
+            diagram = sequence_diagram_of(trace, self._view)
+            if [row.shape for row in diagram.rows[:2]] != ["request", "reply"]:
+                continue
+            write, ack = diagram.rows[:2]
+            roles = {write.source: "fallback", write.target: "replica"}
+            rows = (
+                replace(write, labels=(f"a write that {write.target} missed", "hint"), role="warn"),
+                _labelled(ack, "stored"),
+            )
+            yield replace(diagram, rows=rows, roles=roles)
+
+    def tree_comparisons(self, handoff: SequenceDiagram | None) -> Iterator[SequenceDiagram]:
+        """Yield the first two messages of anti-entropy. After a handoff, its receiver takes part."""
+        for trace in self._traces(self._index.exchange_starting_messages("treeroots")):
+            if handoff is not None:
+                delivery = handoff.rows[0]
+                if trace.began < delivery.fact.at or delivery.target not in trace.participants:
+                    continue
+            if [arrow.kind for arrow in trace.arrows[:2]] != ["treeroots", "treeleaves"]:
+                continue
+            diagram = sequence_diagram_of(trace, self._view)
+            roots, leaves = diagram.rows[:2]
+            labels = "the leaves that differ, if any", *leaves.labels
+            rows = replace(roots, role="accent"), replace(leaves, labels=labels, role="good")
+            roles = dict.fromkeys((roots.source, roots.target), "replica")
+            yield replace(diagram, rows=rows, roles=roles)
+
+    def _is_hint_delivery(self, fact: Fact, routes: set[tuple[NodeId, NodeId]]) -> bool:
+        """Return whether a node sent a write that belongs to no client's request."""
+        sent = fact.payload
+        if not isinstance(sent, MessageSent) or sent.kind != "replicawrite":
+            return False
+        if (fact.node, sent.to) not in routes:
+            return False
+        causes = self._index.causes(fact)
+        if len(causes) < len(fact.causes):
+            return False
+        return not any(map(_belongs_to_request, causes))
+
+
+def _belongs_to_request(fact: Fact) -> bool:
+    if isinstance(fact.payload, MessageReceived):
+        return message_family_of(fact.payload.kind) == "data"
+    return isinstance(fact.payload, OperationStarted | OperationFinished | ReadRepaired)
+
+
+def _as_quiz_answer(diagram: SequenceDiagram) -> SequenceDiagram:
+    """Label a write in the words of the quiz, and order its participants by their first message."""
+    request, first_write, second_write, ack, quorum, response, late_ack = diagram.rows
+    rows = (
+        _labelled(request, "answer"),
+        first_write,
+        second_write,
+        _labelled(ack, "stored"),
+        quorum,
+        _labelled(response, "Got it"),
+        _labelled(late_ack, "stored"),
+    )
+    roles = {CLIENT: "player", request.target: "replica"}
+    for name in (first_write.target, second_write.target, *diagram.roles):
+        roles.setdefault(name, diagram.roles[name])
+    return replace(diagram, rows=rows, roles=roles)
+
+
+def _labelled(row: SequenceRow, label: str) -> SequenceRow:
+    return replace(row, labels=(label,))
