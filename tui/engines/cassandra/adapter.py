@@ -168,7 +168,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return collect_health_evidence(self._state) if self._state else None
+        return collect_health_evidence(self._state, self._access.user) if self._state else None
 
     def _rebuild_cluster_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
-from cluster.values.evidence import Evidence, Requirement
+from cluster.values.evidence import Caveat, Evidence, Replica, Requirement
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra.placement import ANY_DC
@@ -14,30 +15,67 @@ from tui.engines.cassandra.replies import (
     RING_CHANGES,
     parse_major_minor,
 )
-from tui.engines.cassandra.state import ClusterState
+from tui.engines.cassandra.state import ClusterState, ConsistencyLevel, KeyspaceGroup
 from tui.engines.cassandra.streams import operation_name
+from tui.engines.checks import quorum_size
 from tui.engines.grouping import sort_nodes
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
+
+DEFAULT_ROLE: Final = "cassandra"
+"""The role that logs in at QUORUM, regardless of `auth_read_consistency_level`."""
+_REPAIRED: Final = Caveat(
+    "assumption",
+    "A replica without pending hints is assumed to be current, because only a repair compares data",
+)
+_OTHER_ROLES: Final = Caveat(
+    "assumption",
+    f"Clients are assumed not to use the role {DEFAULT_ROLE}, which always logs in at QUORUM",
+)
 
 
-def collect_health_evidence(state: ClusterState) -> Evidence:
+def collect_health_evidence(state: ClusterState, user: str = "") -> Evidence:
+    """Return the evidence of one poll. `user` is the role with which the adapter logs in."""
     members = () if _unknown_versions(state) else sort_nodes(state.members)
     probed = sort_nodes(state.reports.keys() - state.compared.keys())
-    return Evidence(
-        members, (*_keyspace_requirements(state), *_streaming_requirements(state)), probed=probed
-    )
-
-
-def _keyspace_requirements(state: ClusterState) -> Iterator[Requirement]:
     usable = sort_nodes(state.owners.keys() - state.down - state.withdrawn)
+    replicas = [_node_replica(state, name) for name in usable]
+    requirements: list[Requirement] = []
+    caveats = [_REPAIRED]
     for group in state.groups:
-        for level, dc, needed in state.levels_to_check(group):
-            subject = f"{group.label} at {level}{f' in {dc}' if dc else ''}"
-            nodes = tuple(name for name in usable if dc in (ANY_DC, state.owners[name].dc))
-            if group.is_system_auth:
-                yield Requirement("system-data", f"logins ({subject})", nodes, needed, group.layout)
-            else:
-                yield Requirement("data", subject, nodes, needed, group.layout)
+        levels = state.levels_to_check(group)
+        if levels[0].name == "ONE" and user == DEFAULT_ROLE:
+            total = sum(factor for _, factor in group.factors)
+            levels.append(ConsistencyLevel("QUORUM", ANY_DC, quorum_size(total)))
+        elif levels[0].name == "ONE":
+            caveats.append(_OTHER_ROLES)
+        requirements += [_keyspace_requirement(state, group, level, replicas) for level in levels]
+    requirements += _streaming_requirements(state)
+    return Evidence(members, tuple(requirements), probed=probed, caveats=tuple(caveats))
+
+
+def _node_replica(state: ClusterState, name: NodeId) -> Replica:
+    """Return the state of a running node's data. Hints are the only trace of missed writes."""
+    holders = [holder for holder, report in state.reports.items() if name in report.hints]
+    if not holders:
+        return Replica(name, "peer", "current")
+    reason = f"it has missed writes, for which {with_verb(holders, 'holds', 'hold')} hints"
+    return Replica(name, "peer", "behind", reason=reason, is_recovering=True)
+
+
+def _keyspace_requirement(
+    state: ClusterState, group: KeyspaceGroup, level: ConsistencyLevel, replicas: list[Replica]
+) -> Requirement:
+    subject = f"{group.label} at {level.name}{f' in {level.dc}' if level.dc else ''}"
+    local = tuple(each for each in replicas if level.dc in (ANY_DC, state.owners[each.node].dc))
+    return Requirement(
+        "system-data" if group.is_system_auth else "data",
+        f"logins ({subject})" if group.is_system_auth else subject,
+        tuple(each.node for each in local),
+        level.needed,
+        group.layout,
+        replicas=local,
+        merges_reads=True,
+    )
 
 
 def _streaming_requirements(state: ClusterState) -> Iterator[Requirement]:

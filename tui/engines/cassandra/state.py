@@ -25,6 +25,7 @@ from tui.engines.checks import quorum_size
 from tui.engines.errors import PollError
 from tui.engines.grouping import sort_nodes
 from tui.view.format import joined
+from tui.view.ring_ranges import degraded_range_count_and_share
 
 AUTH_KEYSPACE: Final = "system_auth"
 REMINDER_US: Final = 3_600_000_000
@@ -153,7 +154,7 @@ class ClusterState:
     def levels_to_check(self, group: KeyspaceGroup) -> list[ConsistencyLevel]:
         """Return the consistency levels that are checked for some keyspaces."""
         total = sum(factor for _, factor in group.factors)
-        local = group.factors if len(group.factors) > 1 else ()
+        local = group.factors if len(group.factors) > 1 else self._simple_local_factors(group)
         logins = {r.topology.login_level for r in self.reports.values() if group.is_system_auth}
         if "ALL" in logins:
             return [ConsistencyLevel("ALL", ANY_DC, total)]
@@ -167,6 +168,21 @@ class ClusterState:
             ConsistencyLevel("LOCAL_QUORUM", dc, quorum_size(factor)) for dc, factor in local
         )
         return [ConsistencyLevel("QUORUM", ANY_DC, quorum_size(total)), *quorums]
+
+    def _simple_local_factors(self, group: KeyspaceGroup) -> FactorsByDc:
+        """Return the data centres in which clients can use LOCAL_QUORUM with SimpleStrategy.
+
+        That level needs a quorum of the whole replication factor within one data centre, so it
+        never works in a data centre that has fewer replicas of some range.
+        """
+        ((scope, factor),) = group.factors
+        dcs = sorted({node.dc for node in self.owners.values()})
+        usable: list[tuple[str, int]] = []
+        for dc in dcs if scope == ANY_DC and len(dcs) > 1 else ():
+            remote = [name for name, node in self.owners.items() if node.dc != dc]
+            if not degraded_range_count_and_share(group.layout, remote, quorum_size(factor))[0]:
+                usable.append((dc, factor))
+        return tuple(usable)
 
     def error_kind_of(self, name: NodeId) -> str:
         """Return the kind of error with which polling a member fails, or an empty string."""

@@ -179,7 +179,11 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         del replies, errors
         state = self._state
         return (
-            collect_health_evidence(state, self._catch_ups, self.copies.faults) if state else None
+            collect_health_evidence(
+                state, self._catch_ups, self.copies.faults, self.copies.undecided_nodes
+            )
+            if state
+            else None
         )
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:

@@ -28,6 +28,8 @@ FIRST_ROUND_RANGES: Final = 128
 """Number of ranges in the first round, which is the only complete round of a one-shot command."""
 ROUND_RANGES: Final = 16
 """Maximum number of ranges in each later round."""
+UNEVEN_RANGES: Final = 4
+"""Number of ranges with differing update sequences whose checkpoints the first round reads."""
 ROUND_INTERVAL_US: Final = 1_000_000
 PASS_INTERVAL_US: Final = 5_000_000
 """Minimum time between the starts of two passes over all ranges."""
@@ -121,6 +123,8 @@ class ReplicaTracker:
         self._pass_at = self._round_at = self._first_round_at = 0
         self._goals: dict[Shard, dict[NodeId, _ReplicationPosition]] = {}
         """The goals of each shard. The shard that was read longest ago comes first."""
+        self._first_sequences: dict[tuple[Shard, NodeId], int] = {}
+        """The first `update_seq` of each copy that hasn't yet shown that it receives writes."""
         self._lags: dict[Shard, list[ReplicaLag]] = {}
         self._in_sync: dict[Shard, int] = {}
         """The `_hash_update_sequences` of each shard whose counts and checkpoints matched when it was read."""
@@ -144,11 +148,19 @@ class ReplicaTracker:
         """
         if not self.rounds or 0 < len(self._urgent) <= 4 * ROUND_RANGES:
             return True
-        return any(
-            goal.since == self._first_round_at and shard not in self._lags
+        return bool(self.undecided_nodes)
+
+    @property
+    def undecided_nodes(self) -> set[NodeId]:
+        """The nodes with a copy that trailed in the first round, and hasn't moved or failed since."""
+        return {
+            node
             for shard, goals in self._goals.items()
-            for goal in goals.values()
-        )
+            for node, goal in goals.items()
+            if goal.since == self._first_round_at
+            and shard not in self._lags
+            and ((shard, node) in self._first_sequences or node in self.verifications)
+        }
 
     def start_catch_up_check(self, node: NodeId, maps: ShardMaps, now: TimeUs) -> None:
         """Start verifying that each copy on `node` has the writes that were made before `now`."""
@@ -193,6 +205,18 @@ class ReplicaTracker:
             is_wanted and has_changes and self._in_sync.get(shard) != _hash_update_sequences(copies)
         )
 
+    def most_uneven_shards(self, readings: Mapping[Shard, ReplicaStates]) -> list[Shard]:
+        """Return the shards of the first round that are the most likely to lack updates, which
+        leave the document counts equal.
+        """
+        spreads: dict[Shard, int] = {}
+        for shard, copies in readings.items():
+            sequences = {copy.update_seq for copy in copies.values()}
+            has_equal_counts = len({copy.documents for copy in copies.values()}) == 1
+            if not self.rounds and has_equal_counts and len(sequences) > 1:
+                spreads[shard] = max(sequences) - min(sequences)
+        return sorted(spreads, key=spreads.__getitem__)[-UNEVEN_RANGES:]
+
     def record_shard_reads(
         self, plan: ShardReadPlan, readings: Mapping[Shard, ReplicaStates], now: TimeUs
     ) -> None:
@@ -234,6 +258,7 @@ class ReplicaTracker:
         lags: list[ReplicaLag] = []
         for node, copy in copies.items():
             goal, missing = previous.get(node, current), most - copy.documents
+            self._track_first_progress(shard, node, copy, goal.documents)
             was_behind = any(lag.node == node for lag in old_lags)
             if was_behind and not is_complete and copy.documents < goal.documents:
                 # The copy with the missing documents can't be read, but they are still missing.
@@ -263,6 +288,16 @@ class ReplicaTracker:
             self._in_sync.pop(shard, None)
         elif any(latest.values()):
             self._in_sync[shard] = _hash_update_sequences(copies)
+
+    def _track_first_progress(
+        self, shard: Shard, node: NodeId, copy: ReplicaState, documents: int
+    ) -> None:
+        """Record whether a copy has received writes since the first round, and has `documents`."""
+        if not self.rounds:
+            self._first_sequences[shard, node] = copy.update_seq
+        has_moved = copy.update_seq > self._first_sequences.get((shard, node), 0)
+        if has_moved and copy.documents >= documents:
+            self._first_sequences.pop((shard, node), None)
 
     def _mark_replica_verified(
         self, shard: Shard, node: NodeId, reached: _ReplicationPosition

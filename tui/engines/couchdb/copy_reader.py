@@ -102,12 +102,13 @@ class ReplicaReader:
             return result if result.error else copy
 
         await read_all(plan, counts)
+        uneven = self._tracker.most_uneven_shards(readings)
         changed = {
             shard: {node: plan[shard][node] for node in copies}
             for shard, copies in readings.items()
             if shard not in incomplete
             and all(parts == (shard.range,) for parts in plan[shard].values())
-            and self._tracker.should_read_checkpoints(shard, copies)
+            and (shard in uneven or self._tracker.should_read_checkpoints(shard, copies))
         }
         await read_all(changed, checkpoints)
         # The counts come from a file's header, so damage behind it needs a request of its own.

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from cluster.values.evidence import Evidence, Requirement
+from msgspec.structs import replace
+
+from cluster.values.evidence import Caveat, Evidence, Replica, Requirement
+from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaStates, Shard
@@ -15,21 +18,33 @@ from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import to_ring_layout
 from tui.engines.grouping import sort_nodes
+from tui.engines.replication import MEASURING
 
 KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
 _ACTIVE_JOBS: Final = ("new", "running")
 _JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
+_EQUAL_DOCUMENTS: Final = Caveat(
+    "assumption",
+    "Copies with the same number of documents are assumed to be equal, unless their checkpoints "
+    "stay behind",
+)
 
 
 def collect_health_evidence(
-    state: ClusterState, catch_ups: Sequence[CatchUpProgress], faults: Mapping[Shard, ReplicaStates]
+    state: ClusterState,
+    catch_ups: Sequence[CatchUpProgress],
+    faults: Mapping[Shard, ReplicaStates],
+    undecided: Collection[NodeId] = (),
 ) -> Evidence:
-    """Return the members, and the databases and operations that depend on them."""
+    """Return the members, and the databases and operations that depend on them. `undecided` has the
+    nodes whose first comparison hasn't finished.
+    """
     failing = {node for copies in faults.values() for node in copies}
     usable = sort_nodes(
         state.members & state.connected - state.hung - {*state.in_maintenance, *failing}
     )
     logins = {r.logins.users_database if r.logins else "_users" for r in state.replies.values()}
+    states = {name: _node_replica(state, name, catch_ups, undecided) for name in usable}
     requirements: list[Requirement] = []
     for placement, databases in state.maps.databases_by_placement.items():
         layout = to_ring_layout(placement)
@@ -37,10 +52,14 @@ def collect_health_evidence(
         for kind, names in (("data", {*databases} - {*system}), ("system-data", system)):
             if names:
                 subject = describe_databases(names, logins)
-                requirements.append(Requirement(kind, subject, usable, 1, layout))
+                copies = tuple(states[name] for name in layout.members if name in states)
+                data = Requirement(
+                    kind, subject, usable, 1, layout, replicas=copies, merges_reads=True
+                )
+                requirements.append(data)
                 if layout.quorum > 1:  # Without a quorum, writes return 202 and reads can be stale.
                     subject = f"the quorum of {subject}"
-                    requirements.append(Requirement(kind, subject, usable, layout.quorum, layout))
+                    requirements.append(replace(data, subject=subject, needed=layout.quorum))
     for name, reply in state.replies.items():
         if names := [job.database for job in reply.splits if job.job_state in _ACTIVE_JOBS]:
             subject = f"the shard split of {describe_databases({*names})} on {name}"
@@ -50,7 +69,23 @@ def collect_health_evidence(
             nodes = sort_nodes({each.node, *state.maps.nodes_sharing_ranges_with([each.node])})
             subject = f"the catch-up of the copies on {each.node}"
             requirements.append(Requirement("operation", subject, nodes, len(nodes)))
-    return Evidence(sort_nodes(state.members), tuple(requirements))
+    return Evidence(sort_nodes(state.members), tuple(requirements), caveats=(_EQUAL_DOCUMENTS,))
+
+
+def _node_replica(
+    state: ClusterState,
+    name: NodeId,
+    catch_ups: Sequence[CatchUpProgress],
+    undecided: Collection[NodeId],
+) -> Replica:
+    """Return the worst state among the copies on a node."""
+    if any(each.node == name and each.is_behind for each in catch_ups):
+        return Replica(name, "peer", "behind", "some shards", "it lacks recent changes")
+    if name not in state.replies:
+        return Replica(name, "peer", "unknown", reason="its copies can't be read")
+    if name in undecided:
+        return Replica(name, "peer", "unknown", reason=MEASURING)
+    return Replica(name, "peer", "current")
 
 
 def find_skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:

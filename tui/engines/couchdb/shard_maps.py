@@ -11,6 +11,7 @@ import re
 from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from typing import Final
+from zlib import crc32
 
 from msgspec import Raw, Struct, field
 from msgspec.json import decode
@@ -117,7 +118,10 @@ def to_ring_layout(placement: Placement, members: frozenset[NodeId] = frozenset(
         end: sorted({n for first, last, owners in spans if first <= end <= last for n in owners})
         for end in ends
     }
-    copies = max(1, *map(len, owners_by_end.values()))
+    # `mem3:n` counts the copies of one fixed document, even if other ranges have more or fewer.
+    position = crc32(b"_design/foo")
+    copies = len(owners_by_end[min(end for end in ends if end >= position)])
+    copies = copies or max(1, *map(len, owners_by_end.values()))
     template = RingLayout(
         (), (), (), 0, HIGHEST, copies, quorum_size(copies), placement.hash_function, RING_TERMS,
         hex_digits=8,
