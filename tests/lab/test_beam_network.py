@@ -6,17 +6,22 @@ import asyncio
 from asyncio import StreamReader, StreamWriter
 from collections.abc import AsyncIterator
 from pathlib import Path
+from random import Random
 from time import monotonic
 from typing import NamedTuple
 
 import pytest
 
-from cluster.lab.beam.network import BeamNetwork
+from cluster.lab.beam.capture import Capture
+from cluster.lab.beam.network import HELD_BYTES_MAX, BeamNetwork
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
+from cluster.runtime import clock
 from cluster.values.members import NodeId
 from tests.loopback import TcpServer
+from tests.tui.engines.erlang.tap.wire import HANDSHAKE, send, until
+from tui.engines.erlang.tap.decoder import TrafficDecoder
 
 A, B = NodeId("n1@host"), NodeId("n2@host")
 Stream = tuple[StreamReader, StreamWriter]
@@ -109,3 +114,37 @@ async def test_delay_keeps_the_order_of_the_data(
     link.a[1].write(b"2")
     assert await link.b[0].readexactly(2) == b"12"
     assert monotonic() - began >= 0.1
+
+
+@pytest.mark.parametrize("outcome", ["late", "lost"])
+async def test_held_messages_are_lost_if_their_receiver_has_disconnected(
+    link: Link, outcome: str
+) -> None:
+    capture = link.network.capture = Capture()
+    decoder = TrafficDecoder()
+    await link.network.partition((B,))
+    for data in (HANDSHAKE, send(1), send(2)):
+        link.a[1].write(data)
+        await until(lambda: capture.chunks)
+        decoder.feed(capture.take())
+    messages, updates = decoder.take_messages(clock.now())
+    assert ([message.is_held for message in messages], updates) == ([True, True], [])
+    if outcome == "lost":
+        link.b[1].close()
+        await until(lambda: messages[0].stream.undeliverable_at)
+    await link.network.heal()
+    await (link.a if outcome == "lost" else link.b)[0].read(1)
+    _, updates = decoder.take_messages(clock.now())
+    assert [update.outcome for update in updates] == [outcome, outcome]
+
+
+async def test_cut_link_buffers_little_and_then_delivers_the_same_bytes(link: Link) -> None:
+    capture = link.network.capture = Capture()
+    data = Random(1).randbytes(8 * HELD_BYTES_MAX)
+    await link.network.partition((B,))
+    link.a[1].write(data)
+    await until(lambda: capture.chunks and capture.chunks[0].stream.is_full)
+    assert await is_silent(link.b[0])
+    assert capture.chunks[0].stream.sent_bytes < 2 * HELD_BYTES_MAX
+    await link.network.heal()
+    assert await link.b[0].readexactly(len(data)) == data

@@ -5,8 +5,8 @@ bytes.
 
 Input is untrusted. Every length is checked against the remaining data before memory is allocated,
 and both the number of elements and the nesting depth are limited. All invalid input raises
-`TermError`. The atom cache and distribution headers are unsupported, and the handshake doesn't
-offer them. Compressed and node-local terms are unsupported because nodes don't send them to each
+`TermError`. The inspector's handshake doesn't offer the atom cache, which only the package `tap`
+reads. Compressed and node-local terms are unsupported because nodes don't send them to each
 other.
 
 The erlang_py library is not used, because it doesn't limit the depth and reads only the first of a
@@ -18,7 +18,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from struct import Struct as Layout
-from struct import pack
+from struct import pack, unpack
 from typing import Final, TypeAlias
 
 from msgspec import Struct
@@ -257,7 +257,12 @@ class TermReader:
         return piece
 
     def read_byte(self) -> int:
-        return self.take(1)[0]
+        try:
+            value = self.data[self.at]
+        except IndexError:
+            raise TermError("a truncated term") from None
+        self.at += 1
+        return value
 
     def read_int(self, layout: Layout) -> int:
         value: int = layout.unpack(self.take(layout.size))[0]
@@ -361,7 +366,7 @@ class TermReader:
         node = self.read_atom()
         creation_number = self.read_int(creation_layout)
         return ErlangRef(
-            node, creation_number, tuple(self.read_int(U32) for _ in range(word_count))
+            node, creation_number, unpack(f">{word_count}I", self.take(4 * word_count))
         )
 
     def read_port(self, id_layout: Layout, creation_layout: Layout) -> Port:
@@ -371,7 +376,8 @@ class TermReader:
 
     def read_pid(self, creation_layout: Layout) -> Pid:
         """Read a pid, which consists of a node, an ID, a serial number and a creation number."""
-        node, id_, serial = self.read_atom(), self.read_int(U32), self.read_int(U32)
+        node = self.read_atom()
+        id_, serial = unpack(">II", self.take(8))
         return Pid(node, id_, serial, self.read_int(creation_layout))
 
     def read_closure(self) -> Opaque:

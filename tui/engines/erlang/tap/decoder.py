@@ -49,7 +49,7 @@ class _StreamState:
         samples = {shape: self.samples[shape] for shape in reader.shapes.values()}
         self.samples.clear()
         self.counted_bytes = stream.sent_bytes
-        reader.shapes, reader.ticks = {}, 0
+        reader.start_interval()
         return StreamTotals(link, samples)
 
 

@@ -89,6 +89,7 @@ class _PendingCall(Struct):
     abandoned_at: int = 0
     """Time at which the caller removed its monitor, or the callee ended."""
     outcome: MessageOutcome | None = None
+    is_outcome_final: bool = False
 
 
 class CallTracker:
@@ -98,7 +99,7 @@ class CallTracker:
         self._calls: dict[ErlangRef, list[_PendingCall]] = {}
         """The calls by reference. A forwarded call or a call to many nodes repeats its reference."""
         self._count = 0
-        self._evicted: list[MessageUpdate] = []
+        self._updates: list[MessageUpdate] = []
 
     def add(self, message: Sighting) -> None:
         """Remember a call, or connect another message to the call that it belongs to."""
@@ -123,7 +124,7 @@ class CallTracker:
             self._remove(reference, call)
             # The reply to a forwarded call also answers the calls that led to it.
             if call.message.stream.sender != message.stream.receiver and calls:
-                self._evicted.append(MessageUpdate(call.message.id, message.at, "unknown"))
+                self._updates.append(MessageUpdate(call.message.id, message.at, "unknown"))
                 message.call = calls[0].message
                 self._remove(reference, calls[0])
 
@@ -132,17 +133,18 @@ class CallTracker:
 
         `last_skip_to` returns the latest time at which a packet to a node might have been skipped.
         """
-        updates, self._evicted = self._evicted, []
+        updates, self._updates = self._updates, []
         for reference, calls in self._calls.items():
             for call in calls:
                 message = call.message
                 ended_at = call.abandoned_at or message.stream.ended_at
                 at = max(ended_at, message.at) if ended_at else message.at + REPLY_WAIT_US
-                if at > now or call.outcome == "unknown" or (call.outcome and ended_at):
+                if at > now or call.is_outcome_final:
                     continue
                 outcome: MessageOutcome = "unanswered"
                 if message.is_delivered and last_skip_to(NodeId(reference.node)) >= message.at:
                     outcome = "unknown"
+                call.is_outcome_final = bool(ended_at) or outcome == "unknown"
                 if outcome != call.outcome:
                     call.outcome = outcome
                     updates.append(MessageUpdate(message.id, at, outcome))
@@ -160,8 +162,8 @@ class CallTracker:
             oldest_reference = next(iter(self._calls))
             oldest = self._calls[oldest_reference][0]
             self._remove(oldest_reference, oldest)
-            if oldest.outcome is None:
-                self._evicted.append(MessageUpdate(oldest.message.id, message.at, "unknown"))
+            if not oldest.is_outcome_final:
+                self._updates.append(MessageUpdate(oldest.message.id, message.at, "unknown"))
 
     def _remove(self, reference: ErlangRef, call: _PendingCall) -> None:
         self._count -= 1

@@ -13,6 +13,7 @@ from tui.engines.erlang.elixir.syntax import format_literal
 from tui.engines.erlang.tap.fates import Sighting
 from tui.engines.erlang.tap.names import NAME_SERVER, Identity
 from tui.engines.erlang.tap.signals import tuple_items
+from tui.engines.erlang.tap.text import BROADCAST
 
 PUBSUB: Final = "Phoenix.PubSub"
 LIBRARIES: Final = {
@@ -49,7 +50,7 @@ class LibraryLabeller:
             peers[stream.receiver] = message.at + REORDERING_US
         if self._is_conflict_kill(message, sender, receiver):
             return GLOBAL
-        if tag == ("forward_to_local",):
+        if tag == (BROADCAST,):
             return PUBSUB
         called = format_literal(signal.function[0]) if signal.function else ""
         return _library_of(

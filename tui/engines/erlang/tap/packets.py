@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import U16, U32, U64, VERSION, Atom, TermError, TermReader
 from tui.engines.erlang.tap.operations import action_of
+from tui.engines.erlang.tap.runs import RUN_BYTES_MIN, RunCounter
 from tui.engines.erlang.tap.sampling import Sampler, Shape
 
 BODY_BYTES_MAX: Final = 4_096
@@ -54,6 +55,7 @@ class PacketReader:
         self.shapes: dict[Hashable, Shape] = {}
         self.ticks = 0
         self._sampler = sampler
+        self._runs = RunCounter()
         self._is_connected = False
         self._cache: dict[int, Atom] = {}
         self._unfinished: dict[int, Packet] = {}
@@ -80,7 +82,9 @@ class PacketReader:
         chosen: list[Packet] = []
         marks = _find_all(data, awaited) if awaited else [sys.maxsize]
         mark = marks.pop()
-        # This loop runs for every packet of a flood, so its common case calls no Python function.
+        if not marks and length - at >= RUN_BYTES_MIN:
+            at = self._runs.count_run(data, at)
+        # This loop can run for every packet of a flood, so its common case calls no Python function.
         read_size, find_shape = U32.unpack_from, self.shapes.get
         while at + 4 <= length:
             size = read_size(data, at)[0] + 4
@@ -105,6 +109,9 @@ class PacketReader:
         self._buffer = data[at:]
         self._bytes_to_skip = at - length if at > length else 0
         return chosen
+
+    def start_interval(self) -> None:
+        self.shapes, self.ticks, self._runs = {}, 0, RunCounter()
 
     def take_unfinished(self) -> list[Packet]:
         """Stop waiting for fragments, and return their messages with estimated sizes."""
@@ -172,6 +179,8 @@ class PacketReader:
         # Only a header that leaves the cache unchanged can be recognized without reading it.
         is_repeatable = kind == HEADER and reader.at + 4 == _OPERATION_END[len(atoms)]
         shape = self._find_shape(header if is_repeatable else tuple(atoms), code)
+        if is_repeatable:
+            self._runs.learn(header, size, shape)
         return Packet(shape, atoms, body, size, has_version_bytes=kind[0] != VERSION)
 
     def _find_shape(self, atoms: bytes | tuple[Atom, ...], code: int) -> Shape:

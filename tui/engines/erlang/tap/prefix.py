@@ -9,7 +9,7 @@ from tui.engines.erlang.dist.terms import U32, Atom, Opaque, Term, TermError, Te
 
 TERMS_MAX: Final = 150
 """Maximum number of terms that are decoded in one message, including nested terms."""
-ATOM_CACHE_REF, BINARY = b"R", b"m"
+ATOM_CACHE_REF, BINARY = 82, 109
 ELIDED: Final = Opaque(b"")
 """The placeholder for a term that wasn't decoded."""
 
@@ -34,13 +34,13 @@ class PrefixReader(TermReader):
         self._terms_left -= 1
         start = self.at
         try:
-            if self.data.startswith(ATOM_CACHE_REF, start):
+            if self.data[start] == ATOM_CACHE_REF:
                 self.at += 2
                 return self._atoms[self.data[start + 1]]
             return super().read_term(depth)
         except (TermError, IndexError):
             self._terms_left = 0
-        if self.data.startswith(BINARY, start) and start + 5 <= len(self.data):
+        if start + 5 <= len(self.data) and self.data[start] == BINARY:
             return LongBinary(b"", U32.unpack_from(self.data, start + 1)[0])
         return ELIDED
 

@@ -9,7 +9,6 @@ Budgets apply to one counting interval, and their unit is the work for one small
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterable
 from random import Random
 from typing import Final
@@ -18,9 +17,9 @@ from msgspec import Struct
 
 from tui.engines.erlang.tap.operations import ENDINGS, Action
 
-STEADY_MAX: Final = 1_000
+STEADY_MAX: Final = 600
 """The load above which the next interval is sampled from its start."""
-BURST_MAX: Final = 5_000
+BURST_MAX: Final = 1_000
 """The load up to which everything is decoded after a quiet interval."""
 SAMPLES_MAX: Final = 1_000
 """The budget for samples. Exit signals and `DOWN` messages have a second one of this size."""
@@ -62,7 +61,7 @@ class Sampler:
     def should_decode(self, shape: Shape) -> bool:
         """Decide about the latest packet of a shape, and schedule the next decision."""
         if shape.is_ignored:
-            shape.next_sample = sys.maxsize
+            shape.next_sample = 2 * shape.packets  # `RunCounter` learns only from these packets.
             return False
         if self._unsampled_budget > 0:
             self._unsampled_budget -= shape.cost

@@ -60,16 +60,14 @@ class MessageTap:
             while True:
                 await asyncio.sleep(PUBLISH_EVERY_S)
                 try:
-                    await self._report()
+                    await self.report()
                 except Exception:  # The next report says that only the counters remain.
                     self._decoder.give_up()
 
     async def _keep_decoding(self) -> None:
         capture = self._capture
         while True:
-            deadline = time.monotonic() + SLICE_S
-            while capture.chunks and time.monotonic() < deadline:
-                self._decoder.feed(capture.take())
+            self.decode_for(SLICE_S)
             if capture.chunks:
                 await asyncio.sleep(SLICE_S / 2)
                 continue
@@ -78,7 +76,14 @@ class MessageTap:
                 async with asyncio.timeout(DECODE_EVERY_S):
                     await capture.is_busy.wait()
 
-    async def _report(self) -> None:
+    def decode_for(self, seconds: float) -> None:
+        """Decode the captured chunks until none remains or the time has passed."""
+        deadline = time.monotonic() + seconds
+        while self._capture.chunks and time.monotonic() < deadline:
+            self._decoder.feed(self._capture.take())
+
+    async def report(self) -> None:
+        """Emit the newly decoded messages, and the totals if an interval has ended."""
         chunks = self._capture.chunks
         now = chunks[0].at - 1 if chunks else clock.now()
         messages, updates = self._decoder.take_messages(now)
