@@ -18,6 +18,7 @@ from cluster.api.http_client import HANGS
 from cluster.errors import ErrorText
 from cluster.facts import (
     ClockCompared,
+    EvidenceObserved,
     Fact,
     FactsLost,
     ServiceObserved,
@@ -33,7 +34,7 @@ from tui.cli.errors import NoAnswerError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_port_forwarded
-from tui.sources.routed import check_route_to_members
+from tui.sources.routed import check_route_to_members, locate_members
 from tui.view.model import OBSERVER, ClusterView
 
 RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
@@ -94,7 +95,7 @@ def fetch_cluster_view(
 
 def _diagnose_route(
     snapshots: Sequence[_NodeSnapshot], failed_probes: Iterable[WindowTried]
-) -> list[ServiceObserved]:
+) -> list[ServiceObserved | EvidenceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
     if not reports:
@@ -104,7 +105,12 @@ def _diagnose_route(
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
         read |= {tried.subject for tried in failed_probes}
     findings = check_route_to_members(tunnel, members, read)
-    return [ServiceObserved(findings, 0)] if findings else []
+    payloads: list[ServiceObserved | EvidenceObserved] = []
+    if findings:
+        payloads.append(ServiceObserved(findings, 0))
+    if evidence := locate_members(tunnel, members):
+        payloads.append(EvidenceObserved(evidence))
+    return payloads
 
 
 def _fetch_snapshots_and_unreachable(

@@ -64,10 +64,12 @@ def tunnel_advice(failure_kind: str, address: str) -> str:
     from cluster.client.routing import current_route
 
     is_local = re.search(r"(^|[/@])(127\.[\d.]+|localhost|\[::1\])([:,?]|$)", address)
-    if current_route() is not None:
+    if (route := current_route()) is not None:
+        if route.maps_addresses and failure_kind in ("timeout", "closed", "other"):
+            return ". A forwarded port accepts connections even if the node or its host is down"
         return ""
     if is_local and failure_kind == "closed":
-        return ". If this is a forwarded port, the node behind it might be down; --via can tell"
+        return ". For a forwarded port, --via can tell whether the node is down"
     if not is_local and failure_kind == "unreachable":
         return ". If the cluster is on another network, add --via ssh://HOST or --via k8s://..."
     return ""

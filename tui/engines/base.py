@@ -17,6 +17,7 @@ from cluster.runtime import clock
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import EngineInfo
+from tui.engines.certificates import with_certificate_checks
 from tui.engines.checks import (
     SETTLE_US,
     check_missing_members,
@@ -150,6 +151,12 @@ class PollingAdapter(ABC, Generic[Reply]):
     async def look(self, every_us: int) -> Poll:
         """Poll the cluster once."""
         poll = await self.report(await self.poller.poll_due_endpoints(), every_us)
+        logs = {
+            self.name_of(e): e.connection_log
+            for e in self.poller.endpoints
+            if e.id and e.connection_log.accepted
+        }
+        poll = with_certificate_checks(poll, logs)
         diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
         if diagnoses != self._diagnoses:
             self._diagnoses = diagnoses

@@ -59,6 +59,13 @@ def tunnel_warning_findings(tunnel: Tunnel) -> tuple[Finding, ...]:
     return (Finding("route-uncertain", text + more, alarm=False, short=short, subcode=subcode),)
 
 
+def silent_mapped_port_finding() -> Finding:
+    """Return a notice that a timeout doesn't prove that a node is running."""
+    short = "A silent node behind --map might also be down"
+    text = f"{short}, because a forwarded port always accepts connections"
+    return Finding("route-uncertain", text, alarm=False, short=short, subcode="node-or-route")
+
+
 def suggest_tunnel_options(addresses: Sequence[str]) -> str:
     """Return the options that would help to reach the announced addresses."""
     first = next(filter(None, map(parse_host_port, addresses)), HostPort("HOST"))

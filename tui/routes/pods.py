@@ -14,19 +14,36 @@ from tui.routes.options import HostPort, parse_host_port
 class _Metadata(Struct, frozen=True):
     name: Annotated[str, Meta(pattern=r"^[a-z0-9][a-z0-9.-]*\Z")]
     uid: str = ""
+    deleted_at: str | None = field(name="deletionTimestamp", default=None)
 
 
 class _Spec(Struct, frozen=True):
     hostname: str = ""
+    node_name: str = field(name="nodeName", default="")
 
 
 class _Ip(Struct, frozen=True):
     ip: str
 
 
+class _Reason(Struct, frozen=True):
+    reason: str = ""
+
+
+class _ContainerState(Struct, frozen=True):
+    waiting: _Reason | None = None
+
+
+class _Container(Struct, frozen=True):
+    state: _ContainerState = _ContainerState()
+
+
 class _Status(Struct, frozen=True):
     phase: str = "Unknown"
     ips: tuple[_Ip, ...] = field(name="podIPs", default=())
+    conditions: tuple[_Reason, ...] = ()
+    init_containers: tuple[_Container, ...] = field(name="initContainerStatuses", default=())
+    containers: tuple[_Container, ...] = field(name="containerStatuses", default=())
 
 
 class Pod(Struct, frozen=True):
@@ -43,6 +60,23 @@ class Pod(Struct, frozen=True):
     @property
     def is_running(self) -> bool:
         return self.status.phase == "Running"
+
+    @property
+    def is_terminating(self) -> bool:
+        return self.is_running and bool(self.metadata.deleted_at)
+
+    @property
+    def is_pending(self) -> bool:
+        return self.status.phase == "Pending"
+
+    @property
+    def waiting_reason(self) -> str:
+        """The reason why the pod hasn't started, such as "ImagePullBackOff", or an empty string."""
+        status = self.status
+        waits = [each.state.waiting for each in (*status.init_containers, *status.containers)]
+        return next(
+            (each.reason for each in (*waits, *status.conditions) if each and each.reason), ""
+        )
 
     @property
     def ips(self) -> list[str]:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from cluster.runtime import clock
+from cluster.values.evidence import Evidence
 from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.observed import SkippedCheck
@@ -27,6 +28,7 @@ from tui.engines.registry import ENGINES
 from tui.routes.findings import (
     non_member_pod_findings,
     route_failed_finding,
+    silent_mapped_port_finding,
     suggest_route_finding,
     tunnel_warning_findings,
     wrong_mapping_finding,
@@ -34,6 +36,7 @@ from tui.routes.findings import (
 from tui.routes.kubernetes import KubernetesTunnel
 from tui.routes.pods import replace_url_hosts_with_pods
 from tui.routes.tunnel import Tunnel
+from tui.sources.pod_evidence import MemberPods, PodEvidence, pod_findings, pod_locations, pod_of
 
 if TYPE_CHECKING:
     from tui.sources.polled import EngineAdapter
@@ -60,6 +63,7 @@ class TunnelledAdapter:
         self.every_s = self._adapter.every_s if self._adapter else EVERY_S
         self._named_after_pods: deque[NodeId] = deque(maxlen=NAMES_MAX)
         """The nodes that the adapter has polled and that have a name of the form NAME@HOST."""
+        self._pod_evidence = PodEvidence(tunnel) if isinstance(tunnel, KubernetesTunnel) else None
         self._last: Poll | None = None
         self._confirmed_at = -inf
         """The time when a reply or a check last showed that the route works."""
@@ -94,9 +98,13 @@ class TunnelledAdapter:
                 self._confirmed_at = monotonic()
             if tunnel.failure is None:
                 doubts = tunnel_warning_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
+                if tunnel.maps_addresses and "timeout" in poll.failures.values():
+                    doubts += (silent_mapped_port_finding(),)
                 rows = self._mark_replaced_nodes_left(earlier, poll.silent)
                 self._last = replace(poll, rows=rows, findings=(*poll.findings, *doubts))
                 self._last = self._with_address_mapping_warnings(self._last)
+                if self._pod_evidence is not None:
+                    self._last = self._pod_evidence.add_to(self._last)
                 return self._last
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
@@ -216,4 +224,17 @@ def check_route_to_members(
     addresses = (a for member in members for a in (member.gossip, member.http_address))
     found = {tunnel.pod_at(address.rpartition(":")[0].strip("[]")) for address in addresses}
     strays = (pod.name for pod in tunnel.pods if pod.is_running and pod not in found)
-    return (*non_member_pod_findings(strays), *doubts)
+    notices = pod_findings(tunnel.pods, _member_pods(tunnel, members))
+    return (*non_member_pod_findings(strays), *notices, *doubts)
+
+
+def locate_members(tunnel: Tunnel | None, members: Collection[Claim]) -> Evidence | None:
+    """Return the pods and Kubernetes nodes of a masterless cluster, if the route knows them."""
+    if not isinstance(tunnel, KubernetesTunnel):
+        return None
+    return Evidence((), locations=pod_locations(_member_pods(tunnel, members)))
+
+
+def _member_pods(tunnel: KubernetesTunnel, members: Collection[Claim]) -> MemberPods:
+    present = (member for member in members if member.state is not MemberState.LEFT)
+    return {m.name: pod for m in present if (pod := pod_of(tunnel, (m.gossip, m.http_address)))}

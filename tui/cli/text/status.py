@@ -20,7 +20,7 @@ from tui.cli.text.observed_report import (
     format_ring_summary,
     truncate_lines,
 )
-from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
+from tui.cli.text.status_report import NodeStatus, PredictionStatus, Reason, RuleStatus, Status
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.replication import REPLICA_ALARMS
 from tui.status.health.restarts import serves_despite_failures
@@ -130,9 +130,10 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
         ),
         *format_recoveries(report.recoveries),
         *(
-            f"{reason.text}."
+            line
             for reason in report.reasons
             if any(part not in already_printed for part in (reason.cause, reason.next_step))
+            for line in _reason_lines(reason)
         ),
         *(
             f"{notice.text}."
@@ -141,6 +142,13 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
             and any(part not in already_printed for part in (notice.impact, notice.next_step))
         ),
     ]
+
+
+def _reason_lines(reason: Reason) -> list[str]:
+    """Put the next step on its own line, because it often names the same nodes as the cause."""
+    if not (reason.cause and reason.next_step):
+        return [f"{reason.text}."]
+    return [f"{reason.impact}: {reason.cause}.", f"  Next step: {reason.next_step}."]
 
 
 def _footer_lines(report: Status) -> list[str]:

@@ -48,6 +48,7 @@ from tui.status.state.hosts import node_locations, nodes_at
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
+from tui.status.state.pods import terminating_nodes
 from tui.status.state.requirements import fault_tolerance, unmet_requirements
 from tui.status.state.system import engine_info, reports_metric
 from tui.status.text.external_systems import with_operator_advice
@@ -404,10 +405,11 @@ def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) ->
     stopped = list(dict.fromkeys(found))
     outcome, failures, failovers, doubts = predict_stop_impact(view, now, stopped)
     unmet = [each.requirement for each in unmet_requirements(evidence)]
+    leaving = {*stopped, *terminating_nodes(view)}
     rows: list[FailureStatus] = []
     for failure in failures:
         need, ranges, fraction = failure
-        remaining = [name for name in need.usable_nodes if name not in stopped]
+        remaining = [name for name in need.usable_nodes if name not in leaving]
         if set(need.blockers).difference(stopped):
             remaining = []
         rows.append(

@@ -24,6 +24,7 @@ from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
+from tui.status.state.pods import reason_to_wait_for_pods, terminating_nodes
 from tui.status.state.requirements import (
     UnmetRequirement,
     fault_tolerance,
@@ -50,6 +51,7 @@ class NodeStopImpact(NamedTuple):
 
 def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]) -> NodeStopImpact:
     """Return what would fail if the `stopped` nodes stopped now."""
+    stopped = {*stopped, *terminating_nodes(view)}
     assessment = assess_health(view, now)
     evidence, unknown = assessment.evidence, list(assessment.unverified)
     failures = unmet_requirements(evidence, stopped)
@@ -126,6 +128,8 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     """
     if not all(rule_for(alarm.code, alarm.subcode).fixed_by_restart for alarm in alarms(view, now)):
         return verdict(view, now).full_text
+    if reason := reason_to_wait_for_pods(view):
+        return reason
     if operations := fault_tolerance(assess_health(view, now).evidence).operations:
         return f"In progress: {format_first_and_n_more(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):

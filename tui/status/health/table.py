@@ -1320,6 +1320,20 @@ RULES: Final[tuple[Rule, ...]] = (
         shown="always",
     ),
     Rule(
+        "pod-terminating",
+        None,
+        "info",
+        "A Kubernetes pod is being deleted. `--without` counts it as stopped, and `--wait` waits.",
+        shown="always",
+    ),
+    Rule(
+        "pod-pending",
+        None,
+        "info",
+        "A Kubernetes pod that matches the selector has not started. `--wait` waits for it.",
+        shown="always",
+    ),
+    Rule(
         "route-uncertain",
         None,
         "info",

@@ -25,7 +25,7 @@ from tui.status.health.statements import (
 from tui.status.state.assessment import assess
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
 from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
-from tui.view.format import NAME, FindingSpan, StatusLine, duration, with_verb
+from tui.view.format import NAME, FindingSpan, StatusLine, duration, joined, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 from tui.view.text_width import text_width
@@ -115,6 +115,9 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
             continue
         if _belongs_in_full_verdict(report, entry) and not _is_said(entry, wide + rest):
             rest.append(layout.sentence(entry, _WIDE))
+    if assess(view, now).is_external:
+        sentences = _without_repeated_lists(wide + rest)
+        wide, rest = sentences[: len(wide)], sentences[len(wide) :]
     return StatusLine(
         text=_WIDE.join(wide),
         tone=report.tone,
@@ -123,6 +126,23 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
         spans=_WIDE.finding_spans(wide + rest),
         short_spans=_NARROW.finding_spans(narrow),
     )
+
+
+def _without_repeated_lists(sentences: list[_Sentence]) -> list[_Sentence]:
+    """Refer to the latest list of nodes instead of repeating it, because names can be addresses."""
+    result: list[_Sentence] = []
+    latest: set[NodeId] = set()
+    for sentence in sentences:
+        nodes, text = sentence.entry.finding.nodes, sentence.text
+        names = joined(nodes, len(nodes))
+        is_listed = len(nodes) > 1 and names in text
+        if is_listed and set(nodes) == latest and not sentence.entry.finding.alarm:
+            those = "Those" if text.startswith(names) else "those"
+            text = text.replace(names, f"{those} {len(nodes)} nodes", 1)
+        if nodes:
+            latest = set(nodes) if is_listed else set()
+        result.append(sentence._replace(text=text))
+    return result
 
 
 def _health_label(report: HealthReport) -> str:

@@ -19,6 +19,7 @@ from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment, Partitions, assess
 from tui.status.state.coverage import has_left, is_serving
 from tui.status.state.losses import loss_reports
+from tui.status.state.pods import with_terminations
 from tui.status.state.system import engine_info
 from tui.view.format import counted
 from tui.view.memo import IdentityCache
@@ -123,7 +124,7 @@ def fault_tolerance(evidence: Evidence) -> FaultTolerance:
 def health_evidence(view: ClusterView, now: int) -> Evidence:
     """Return the evidence about a cluster. It has no members if nothing was verified."""
     if engine_info(view) is not None:
-        return view.observed.evidence or Evidence(())
+        return with_terminations(view, view.observed.evidence or Evidence(()))
     assessment = assess(view, now)
     membership, ring = assessment.membership, assessment.ring
     if ring is None or not membership.observers:
@@ -135,7 +136,9 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
         *_room_requirements(view, membership),
         *_drain_and_transfer_requirements(up),
     )
-    return Evidence(tuple(node.name for node in members), requirements)
+    locations = view.observed.evidence.locations if view.observed.evidence else ()
+    names = tuple(node.name for node in members)
+    return with_terminations(view, Evidence(names, requirements, locations=locations))
 
 
 def _storage_requirements(

@@ -1,0 +1,82 @@
+"""Tests that TLS doesn't change a diagnosis, and that the expiry of certificates is reported."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.client.connection_log import ConnectionLog
+from cluster.runtime import clock
+from cluster.values.evidence import Evidence
+from tests.api.certificates import certificate
+from tests.loopback import HOST, TcpServer, never_respond
+from tui.engines.certificates import with_certificate_checks
+from tui.engines.etcd.peer_certificates import _probe
+from tui.engines.poll import Poll
+from tui.sources.polled import open_adapter
+
+
+async def close_at_once(_reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
+    pass
+
+
+@pytest.mark.parametrize("system", ["redis", "etcd", "couchdb", "cassandra"])
+@pytest.mark.parametrize(("serve", "kind"), [(never_respond, "timeout"), (close_at_once, "closed")])
+async def test_fault_has_the_same_kind_with_and_without_tls(
+    system, serve, kind, tmp_path, monkeypatch
+) -> None:
+    async def failure_kind(url: str) -> str:
+        adapter = open_adapter(url, print)
+        if kind == "timeout":
+            adapter.poller.schedule = replace(adapter.schedule, first_timeout_s=0.4)
+        await adapter.look(100_000)
+        await adapter.close()
+        return adapter.poller.endpoints[0].error.kind
+
+    if kind == "timeout":
+        monkeypatch.setattr("tui.engines.http.CONNECT_TIMEOUT_S", 0.3)
+    ca, _ = certificate(tmp_path)
+    async with TcpServer(serve) as server:
+        urls = f"{system}://{server.address}", f"{system}s://{server.address}?cacert={ca}"
+        assert await asyncio.gather(*map(failure_kind, urls)) == [kind, kind]
+
+
+def results(log: ConnectionLog) -> list[str]:
+    poll = with_certificate_checks(Poll(clock.now(), 1, {}, evidence=Evidence(())), {"e1": log})
+    return [f.code for f in poll.findings if f.alarm] + [c.kind for c in poll.evidence.caveats]
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+@pytest.mark.parametrize(
+    ("days", "expected"), [(-1, ["certificate-expired"]), (29, ["certificate-expiring"]), (31, [])]
+)
+async def test_expiry_is_read_from_a_port_that_requires_a_client_certificate(
+    version, days, expected, tmp_path
+) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(
+        *certificate(tmp_path, datetime.fromtimestamp(clock.now() / 1e6, UTC) + timedelta(days))
+    )
+    context.verify_mode, context.maximum_version = ssl.CERT_REQUIRED, version
+
+    async def handshake(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        session = context.wrap_bio(incoming, outgoing, server_side=True)
+        while data := await reader.read(65_536):
+            incoming.write(data)
+            with pytest.raises(ssl.SSLError):
+                session.do_handshake()
+            writer.write(outgoing.read())
+
+    async with TcpServer(handshake) as server:
+        assert results(await _probe(f"{HOST}:{server.port}")) == expected
+
+
+def test_certificate_that_might_have_been_renewed_since_the_handshake_is_no_alarm() -> None:
+    log = ConnectionLog()
+    log.certificate_expires_s = clock.now() / 1e6 - 60
+    assert results(log) == ["certificate-expiring"]
