@@ -177,6 +177,7 @@ keyboard shortcuts:
   Space  Go to the next step, or wait for the current live demo
   Left   Go back to the last picture of the previous slide
   N      Start a new cluster for the current slide
+  R      Switch to the recorded rehearsal, or back to the live cluster
   B      Blank the screen
   S      Hide or show the live diagram; the demo keeps running
   q      Quit and stop the cluster

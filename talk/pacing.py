@@ -39,13 +39,17 @@ class Pace(Struct, frozen=True):
 NO_PAUSES: Final = Pace()
 
 
+def step_count(slide: Slide) -> int:
+    """Return the number of key presses on a slide, including the one that leaves it."""
+    key_cues = sum(cue.trigger.kind == "key" for cue in slide.cues)
+    return 1 + slide.steps + len(slide.cue_steps(Hold)) + key_cues
+
+
 def _passage_times_s(slide: Slide) -> list[float]:
     """Return the speaking time of each step. If the notes don't mark every key press, the steps
     share the time equally.
     """
-    key_cues = sum(cue.trigger.kind == "key" for cue in slide.cues)
-    step_count = 1 + slide.steps + len(slide.cue_steps(Hold)) + key_cues
-    marked = speaking_times_by_step_s(slide)
-    if len(marked) == step_count:
+    steps, marked = step_count(slide), speaking_times_by_step_s(slide)
+    if len(marked) == steps:
         return marked
-    return [speaking_time_s(slide) / step_count] * step_count
+    return [speaking_time_s(slide) / steps] * steps

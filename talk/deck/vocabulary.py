@@ -58,6 +58,8 @@ BEAM_ACTS: Final[dict[str, tuple[str, ...]]] = {
     "crash": tuple(f"room-{number}" for number in range(1, 13)),
     **dict.fromkeys(("kill", "pause", "resume", "partition", "restart"), ("n1", "n2", "n3")),
     "heal": (),
+    "duplicate": (),
+    "resolve": (),
     "rooms": ("Room", "PoliteRoom", "Box"),
     "defaults": (),
     "break": ("n2", "n3"),
@@ -70,10 +72,11 @@ BEAM_ACTS: Final[dict[str, tuple[str, ...]]] = {
 given Elixir module. `defaults` restarts the nodes with OTP's default kernel settings, and `break`
 breaks the link between n1 and the given node. `final` starts five nodes with the talk's final design
 and its players, whose answers `audit` reads back. `split` drops packets silently until `mend`.
+`duplicate` runs one room on two disconnected nodes, and `resolve` connects them.
 """
 BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
 """The actions that make a slide use the five nodes of the final design."""
-BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients")
+BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients", "conflict")
 VERBS: Final[dict[str, ActionSyntax]] = {
     verb.name: verb
     for verb in (

@@ -15,6 +15,7 @@ from cluster.facts import (
     HintsDelivered,
     HintStored,
     MemberChanged,
+    MessagesObserved,
     NameLost,
     NameWon,
     PartitionFilled,
@@ -184,6 +185,9 @@ class FactStatistics:
                     self.restarts_us.append(duration_us)
             case RoomExited(why=reason):
                 self._increment(f"exits-{reason}", fact)
+            case MessagesObserved(messages=messages):
+                kills = sum((each.kind, each.tag) == ("exit", ":kill") for each in messages)
+                self._increment("kill-signals", fact, kills)
             case RoomMoved(lost_us=lost_us):
                 self._increment("rooms-handed-over", fact)
                 if len(self.lost_us) < KEPT_MAX:

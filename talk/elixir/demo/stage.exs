@@ -7,6 +7,8 @@
 #   crash ROOM, kill NODE, pause NODE, resume NODE, quit
 #   link, heal        connect all nodes
 #   partition NODE    isolate NODE, which then starts a duplicate of room-7
+#   duplicate         disconnect the nodes, and run room-7 with 4 answers on n1 and 10 on n2
+#   resolve           connect n1 and n2, and report which of those two rooms exits
 #   rooms KIND        restart all rooms as Room, PoliteRoom (Quiz.SingletonRoom) or Box
 #                     (Quiz.RoomSupervisor)
 #   defaults          replace the nodes with connected nodes that use OTP's default settings
@@ -22,6 +24,8 @@
 #   runs NODE ROOM...         the node runs these rooms
 #   back ROOM US              the room restarted US microseconds after its crash
 #   counted ROOM GIVEN LEFT   the room still has LEFT of its GIVEN answers
+#   holds NODE ROOM COUNT     the node's duplicate of the room has acknowledged COUNT answers
+#   exited NODE REASON        the node's duplicate has exited
 #   did COMMAND, cannot COMMAND: REASON
 defmodule Stage do
   import Cluster
@@ -29,6 +33,7 @@ defmodule Stage do
   @names [:n1, :n2, :n3]
   @rooms for i <- 1..12, do: "room-#{i}"
   @rooms_with_answers ["room-11", "room-12"]
+  @duplicates [n1: 4, n2: 10]
   @fast_poll_ms 10
   @slow_poll_ms 250
   @fast_period_ms 5_000
@@ -108,7 +113,7 @@ defmodule Stage do
         state = configure(state, words)
         up = up(state.up, words)
         busy = start_command(state.nodes, up, words)
-        polling_paused = hd(words) in ["begin", "rooms", "crash", "resume"]
+        polling_paused = hd(words) in ["begin", "rooms", "duplicate", "crash", "resume"]
         loop(%{state | up: up, busy: busy, polling_paused: polling_paused, command_at: now()})
     after
       if(ms(state.command_at) < @fast_period_ms, do: @fast_poll_ms, else: @slow_poll_ms) ->
@@ -173,6 +178,35 @@ defmodule Stage do
     join(up)
     cut(up, String.to_atom(name))
     {:ok, _} = open(up, String.to_atom(name), {Quiz.Room, "room-7"})
+  end
+
+  defp execute(up, _, ["duplicate"]) do
+    for name <- Map.keys(up), do: cut(up, name)
+    clear(up)
+
+    for {name, count} <- @duplicates do
+      {:ok, _} = open(up, name, {Quiz.SingletonRoom, "room-7"})
+      say("holds #{name} room-7 #{answer(up, name, "room-7", count)}")
+    end
+  end
+
+  defp execute(up, _, ["resolve"]) do
+    given =
+      for {name, _count} <- @duplicates do
+        Process.monitor(where(up, name, "room-7") || raise("run `beam duplicate` first"))
+        map_size(ask(up, name, "room-7", :answers))
+      end
+
+    # If n3 were connected too, it could learn one of the names first and resolve the conflict.
+    join(Map.take(up, Keyword.keys(@duplicates)))
+
+    receive do
+      {:DOWN, _, :process, room, reason} -> say("exited #{short(node(room))} #{inspect(reason)}")
+    after
+      5_000 -> raise "neither room has exited"
+    end
+
+    say("counted room-7 #{Enum.sum(given)} #{map_size(ask(up, :n1, "room-7", :answers))}")
   end
 
   defp execute(_, _, _), do: raise("unknown command")

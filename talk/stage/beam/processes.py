@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.facts import Payload
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.cluster import is_elixir_installed as is_elixir_installed
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
@@ -18,7 +19,9 @@ from cluster.values.fault_actions import (
     InvalidFaultError,
     parse_fault,
 )
+from talk.stage.beam.conflict import message_lines
 from talk.stage.beam.players import Players
+from tui.sources.beam import MessageTap
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 LINE_MAX: Final = 65_536
@@ -60,6 +63,7 @@ class BeamNodes:
         if final_design:
             options = BeamOptions(PROJECT, nodes=5, environment=quiz_app_env_vars(5))
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
+        self._tap = None if final_design else MessageTap(self._lab, self._on_traffic)
         self._process: Process | None = None
         self._players: Players | None = None
         self._task: asyncio.Task[None] | None = None
@@ -73,6 +77,8 @@ class BeamNodes:
         requests: list[asyncio.Task[None]] = []
         try:
             await self._lab.start()
+            if self._tap is not None:
+                requests.append(asyncio.create_task(self._tap.run()))
             self._process = await self._lab.start_client(self._script)
             assert self._process.stdout is not None
             async for raw in self._process.stdout:
@@ -94,6 +100,10 @@ class BeamNodes:
             if self._players is not None:
                 await self._players.stop()
         self._on_line(ENDED)
+
+    def _on_traffic(self, payload: Payload) -> None:
+        for line in message_lines(payload):
+            self._on_line(line)
 
     async def _handle_controller_request(self, command: str, arguments: list[str]) -> None:
         """Run a request of the controller, such as a fault, and send it `ok` or the error."""

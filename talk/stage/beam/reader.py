@@ -10,6 +10,7 @@ from cluster.facts import (
     Fact,
     FaultHealed,
     FaultInjected,
+    MessagesObserved,
     Payload,
     ProcessObserved,
     RoomCounted,
@@ -25,6 +26,7 @@ from cluster.values.rooms import Token
 from cluster.values.snapshot import EngineInfo
 from cluster.values.writes import NodeWrites, WriteSpan
 from talk.pictures.beam import BeamStatus, DetectionDelay
+from talk.stage.beam.conflict import apply_line, parse_message
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import LoggedFact, Poll, PolledNode
 from tui.sources.poll_facts import PollDiffer
@@ -128,7 +130,12 @@ class BeamOutputParser:
     def on_line(self, line: str, at_us: int) -> list[Fact]:
         """Parse one line of the nodes' output, and return the resulting facts."""
         keyword, *rest = line.split()
+        conflict = apply_line(self.result.conflict, [keyword, *rest])
+        self.result = replace(self.result, conflict=conflict)
         match keyword, rest:
+            case "message", [*encoded]:
+                message = replace(parse_message(encoded), at=at_us)
+                return [self._create_fact(LAB, at_us, MessagesObserved((message,)))]
             case "up", [release, _elixir, tick]:
                 self.result = replace(self.result, state="ready", release=release, tick_s=int(tick))
             case "sees", [name, *others]:
@@ -139,8 +146,7 @@ class BeamOutputParser:
             case "back", [room, us]:
                 return self._on_room_restarted(room, int(us), at_us)
             case "counted", [room, given, left]:
-                self._count_summaries[room] = f"{room} kept {left} of {given}"
-                self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
+                self._summarize_count(room, given, left)
                 return [self._create_fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
             case "load", [*totals]:
                 return [self._workload_totals_fact([int(total) for total in totals], at_us)]
@@ -155,6 +161,11 @@ class BeamOutputParser:
             case _:
                 pass
         return []
+
+    def _summarize_count(self, room: str, given: str, left: str) -> None:
+        if room != self.result.conflict.room:  # The speaker reveals a conflict's result.
+            self._count_summaries[room] = f"{room} kept {left} of {given}"
+            self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
 
     def _workload_totals_fact(self, totals: list[int], at_us: int) -> Fact:
         """Convert the players' totals. A failed request might have been applied."""

@@ -138,6 +138,7 @@ ROWS: list[Row] = [
     ("restarts", stories.crashed, "once", "=", 1),
     ("restart", stories.crashed, "quiet", "=", None),
     ("restart", stories.crashed, "once", "<=", 100),
+    ("kill-signals", stories.crashed, "once", "=", 0),
     ("escalations", stories.crashed, "once", "=", 0),
     ("escalations", stories.crashed, "often", "=", 1),
     ("handed-over", stories.left, "stays", "=", 0),

@@ -46,7 +46,15 @@ async def test_beam_nodes_execute_commands() -> None:
         await cluster.run_command(("crash", "room-11"))
         cluster.take_new_facts()
         assert re.findall(r"\S*\d", cluster.last_command_status) == ["room-11", "0", "20"]
-        for command in ("defaults", "break n2", "begin", "partition n1", "heal", "kill n3"):
+        for command in ("duplicate", "resolve"):
+            await cluster.run_command((command,))
+        await cluster.run_command(("defaults",))
+        cluster.take_new_facts()
+        conflict = cluster.status.conflict
+        (sent,) = (message for message in conflict.messages if message.kind == "exit")
+        assert (sent.sender.node, sent.receiver.node, sent.tag) == ("n1", "n2", ":kill")
+        assert (conflict.exits, conflict.answers_left) == ({"n2": ":killed"}, 4)
+        for command in ("break n2", "begin", "partition n1", "heal", "kill n3"):
             await cluster.run_command(tuple(command.split()))
         await cluster.wait_for_failure_detection()
         kill = cluster.status.kill

@@ -1,0 +1,57 @@
+"""A sequence diagram of the messages with which `:global` resolves a name conflict."""
+
+from __future__ import annotations
+
+from operator import attrgetter
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.values.members import NodeId
+from cluster.values.process_messages import ProcessMessage
+from talk.pictures.views.sequence import paint_large_sequence
+from tui.draw.frame import Frame
+from tui.scene import Scene
+from tui.status.stories.process_rows import message_row, note_row
+from tui.status.stories.sequence import SequenceDiagram, SequenceRow
+from tui.view.application import TrackedMessage
+from tui.view.format import counted
+
+
+class NameConflict(Struct, frozen=True):
+    """The observations about a room that runs on two BEAM nodes."""
+
+    room: str = ""
+    answers: dict[NodeId, int] = {}
+    """The number of answers that the room on each node has acknowledged."""
+    messages: tuple[ProcessMessage, ...] = ()
+    """The name tables and exit signals that the two nodes have sent to each other."""
+    exits: dict[NodeId, str] = {}
+    """The exit reason of each room that has ended, as a monitor reported it."""
+    answers_left: int | None = None
+
+
+def conflict_rows(conflict: NameConflict) -> list[SequenceRow]:
+    """Return the observed steps. An exit has an arrow only if its signal crossed the link."""
+    room, total = conflict.room, sum(conflict.answers.values())
+    *_, second = conflict.answers
+    rows = [note_row(0, second, (f"a second {room} runs here", "duplicate"), "warn")]
+    rows += [message_row(TrackedMessage(each), attrgetter("tag")) for each in conflict.messages]
+    for node, reason in conflict.exits.items():
+        rows.append(note_row(0, node, (f"{room} exits: {reason}", reason), "bad", "decision"))
+    for node in conflict.answers:
+        if conflict.answers_left is not None and node not in conflict.exits:
+            left = f"{conflict.answers_left} of {total}"
+            rows.append(note_row(0, node, (f"{left} answers are left", left), "warn", "decision"))
+    return rows
+
+
+def paint_name_conflict(
+    scene: Scene, conflict: NameConflict, arrows: int | None, width: int, height: int
+) -> Frame:
+    if arrows is not None and not any(each.kind == "exit" for each in conflict.messages):
+        # The exit can be reported before its signal is decoded, and must not be revealed early.
+        conflict = replace(conflict, exits={}, answers_left=None)
+    roles = {node: f"({counted(count, 'answer')})" for node, count in conflict.answers.items()}
+    diagram = SequenceDiagram(tuple(conflict_rows(conflict)), roles, frozenset(roles))
+    return paint_large_sequence(scene, diagram, arrows, width, height)
