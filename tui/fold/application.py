@@ -49,7 +49,7 @@ def apply_update(tracked: TrackedMessage, update: MessageUpdate) -> TrackedMessa
 
 
 def apply_messages(
-    application: ApplicationView, observed: MessagesObserved, fault_times: Sequence[int]
+    application: ApplicationView, at: int, observed: MessagesObserved, fault_times: Sequence[int]
 ) -> ApplicationView:
     messages = dict(application.messages)
     for message in observed.messages:
@@ -61,7 +61,8 @@ def apply_messages(
             messages[update.id] = apply_update(messages[update.id], update)
     if len(messages) > MESSAGES_MAX:
         messages = _thin_out(messages, fault_times)
-    return replace(application, messages=messages)
+    lag_us = at - observed.messages[-1].at if observed.messages else application.lag_us
+    return replace(application, messages=messages, lag_us=lag_us)
 
 
 def apply_message_counts(
@@ -72,6 +73,7 @@ def apply_message_counts(
         messages=_thin_out(application.messages, fault_times),
         counts=(*application.counts, counted)[-COUNTS_MAX:],
         counted_at=at,
+        lag_us=application.lag_us if counted.counts else 0,
     )
 
 

@@ -178,7 +178,9 @@ def apply_audit(
         return application
     earlier, began = application.loss, before.audited_at
     if new_faults := [time for time in fault_times if time > before.audited_at]:
-        began = new_faults[0]
+        # A graceful shutdown has no mark, and its processes end before their node does.
+        if not any(began < life.node_stopped_at < new_faults[0] for life in application.lives):
+            began = new_faults[0]
     elif earlier is not None and earlier.ended == before.audited_at:
         began = earlier.began  # The previous audit didn't reach all writes.
     return replace(application, loss=LossPeriod(began, at, application.lives))

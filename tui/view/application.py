@@ -79,6 +79,8 @@ class ApplicationView(Struct, frozen=True, gc=False):
     """The named processes that have recently started or ended, in the order of their last change."""
     loss: LossPeriod | None = None
     """The latest period in which acknowledged writes were lost."""
+    lag_us: int = 0
+    """Time that the latest message waited to be decoded."""
 
     @property
     def has_traffic(self) -> bool:

@@ -130,7 +130,19 @@ def test_reported_loss_matches_the_files_that_were_lost(
     for audit, printed in zip(audits, workload["faults"], strict=True):
         recorded = json.loads(msgspec.json.encode(audit.latest))
         assert len(recorded.pop("spans")) == len(printed.pop("spans"))  # Their clocks differ.
+        assert {each["node"] for each in printed.pop("ended_processes")} <= {"n2@127.0.0.1"}
         assert recorded == printed
+
+
+def test_lost_writes_name_the_cart_that_global_killed(capsys: pytest.CaptureFixture[str]) -> None:
+    shop = Path(__file__).with_name("shop")
+    options = "--nodes 2 --check --json --timeout 4 --inject 1 partition n2 --inject 9 heal"
+    assert main(["mix", str(shop), *options.split(), "--workload", str(shop / "workload.exs")]) == 1
+    fault = json.loads(capsys.readouterr().out)["workload"]["faults"][-1]
+    (cart,) = fault["ended_processes"]
+    assert (cart["name"], cart["signal"], cart["signal_from"]) == (":cart", ":kill", ":global")
+    # The audit is the judge: during the split, only the killed cart's node wrote to that cart.
+    assert cart["node"] == max(fault["spans"], key=lambda span: span["last_second"])["node"]
 
 
 def test_normal_exits_and_copied_children_are_recognised(

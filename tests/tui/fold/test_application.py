@@ -6,7 +6,7 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from cluster.facts import FaultInjected, ProcessObserved, WritesAudited
+from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, WritesAudited
 from cluster.values.members import Address
 from cluster.values.process_messages import MessageOutcome
 from cluster.values.writes import FaultAudit, NodeAudit
@@ -108,6 +108,14 @@ def test_a_takeover_is_no_duplicate_although_the_old_name_is_listed(
     app.report(ProcessObserved(N3, "gone", 1, Address("")))
     app.list_names(CART, SECOND_CART, STOCK)
     assert ends_since(app.view, 0)[0].restarted_on == (N1,)
+
+
+def test_a_loss_includes_the_exits_of_a_graceful_shutdown(app: ObservedApplication) -> None:
+    app.send("down", CART, GLOBAL, ":shutdown")
+    app.report(ProcessObserved(N3, "gone", 1, Address("")))
+    app.report(FaultHealed("kill", N3))
+    app.report(WritesAudited(20, lost=10))
+    assert [end.reason for end in ends_during_loss(app.view)] == [":shutdown"]
 
 
 def test_a_loss_lists_only_the_processes_that_ended_in_its_fault(app: ObservedApplication) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel
 from tui.glyphs import SETS
@@ -62,6 +63,13 @@ def _paint_traffic_table(frame: Frame, scene: Scene, box: Box) -> None:
         notes.append(counted(hidden, "more row"))
     if scene.takes_keys:
         notes.append("esc returns to the story" if scene.traffic_row else "↓ shows an example")
+    legend = dim_legend_entries(*notes)
+    link = max(scene.view.observed.links, key=lambda each: each.queued_bytes, default=None)
+    if link is not None and link.queued_bytes > 0:
+        text = (
+            f"{format_bytes(link.queued_bytes)} queued on {_link_label(link.source, link.target)}"
+        )
+        legend.insert(0, [(text, "warn")])
     inner = paint_panel(
         frame,
         box,
@@ -69,7 +77,7 @@ def _paint_traffic_table(frame: Frame, scene: Scene, box: Box) -> None:
         subtitle="that matches the filter" if scene.filter else "by receiver and tag",
         status=[f"{rate} messages/s, {size}/s", f"{rate}/s"],
         status_role="accent",
-        legend=dim_legend_entries(*notes),
+        legend=legend,
     )
     if not shown:
         return
@@ -110,8 +118,12 @@ def _columns(rows: list[TrafficRow], width: int) -> list[Column]:
     ]
 
 
+def _link_label(source: NodeId, target: NodeId) -> str:
+    return f"{short_node_name(source)}→{short_node_name(target)}"
+
+
 def _busiest_link(row: TrafficRow) -> str:
     (source, target), _ = row.link_bytes.most_common(1)[0]
-    link = f"{short_node_name(source)}→{short_node_name(target)}"
+    link = _link_label(source, target)
     others = len(row.link_bytes) - 1
     return f"{link} +{others}" if others else link

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
+from itertools import zip_longest
 from typing import Final
 
 from tui.draw.frame import Frame, StyledText
@@ -11,12 +11,12 @@ from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.names import ScreenName
 from tui.scene import Scene, format_clock
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
-from tui.screens.observed.following import Story, displayed_story, matching_traffic
+from tui.screens.observed.following import Story, displayed_story
 from tui.screens.observed.table import paint_paragraphs
 from tui.status.state.process_ends import short_node_name
 from tui.status.stories.process_story import StoryStep, fit_story, latest_fault_time
 from tui.status.stories.sequence import SequenceDiagram, SequenceRow
-from tui.status.stories.traffic_ranking import decoding_notice, ticks_per_second
+from tui.status.stories.traffic_ranking import decoding_notice, rates_by_subject, ticks_per_second
 from tui.view.format import counted, short_number
 from tui.view.text_width import text_width
 
@@ -92,25 +92,22 @@ def _time_labels(scene: Scene, rows: Sequence[SequenceRow]) -> tuple[str, ...]:
     fault_at = latest_fault_time(scene.view)
     labels: list[str] = []
     previous = ""
-    for row in rows:
+    for row, following in zip_longest(rows, rows[1:]):
         label = format_clock(scene, row.fact.at, 0)
         if fault_at and abs(row.fact.at - fault_at) < _OFFSET_MAX_US:
             label = f"{(row.fact.at - fault_at) / 1e6:+.1f} s"
+        if following is not None and following.fact.at < row.fact.at:
+            label = previous  # A prompt reply is drawn with its call, and has its latency.
         labels.append(("" if label == previous else label).rjust(_TIME_WIDTH) + " ")
         previous = label
     return tuple(labels)
 
 
 def _paint_rates(frame: Frame, scene: Scene, line: Box) -> None:
-    rates: Counter[tuple[str, str]] = Counter()
-    for row in matching_traffic(scene.view, ""):
-        key = row.key
-        if key.kind in ("reply", "signal") or not row.messages_per_s:
-            continue
-        label = "calls" if key.kind == "call" else key.tag or key.kind
-        group = (key.library, "gossip") if key.library else (label, "accent")
-        rates[group] += round(row.messages_per_s * 10)
-    entries = [(label, role, tenths / 10) for (label, role), tenths in rates.most_common()]
+    entries: list[tuple[str, str, float]] = [
+        (subject, "gossip" if is_library else "accent", rate)
+        for subject, is_library, rate in rates_by_subject(scene.view.application)
+    ]
     entries.append(("ticks", "muted", ticks_per_second(scene.view.application)))
     x = frame.text(line.x, line.y, fit("per second", line.width), "muted")
     for label, role, rate in entries:

@@ -12,6 +12,7 @@ from tui.status.state.process_ends import (
     describe_end,
     ends_during_loss,
     ends_since,
+    process_ends,
     short_node_name,
 )
 from tui.status.stories.process_rows import kind_label, message_row
@@ -66,9 +67,17 @@ def followable_names(view: ClusterView, now: int, filter_text: str) -> list[Proc
     return _NAMES.get_for_all((listed, lives), filter_text, find_names)
 
 
+def _story_sources(view: ClusterView, now: int) -> tuple[object, ...]:
+    """Return the parts of a view on which stories depend. Most polls change none of them."""
+    ends = process_ends(view, view.application.lives)
+    return view.application, view.marks, list_named_processes(view, now), ends
+
+
 def notable_name(view: ClusterView, now: int, filter_text: str) -> ProcessName | None:
     """Return the name whose story is shown until the user chooses one, if any name has a story."""
-    return _NOTABLE.get(view, filter_text, lambda: _find_notable_name(view, now, filter_text))
+    return _NOTABLE.get_for_all(
+        _story_sources(view, now), filter_text, lambda: _find_notable_name(view, now, filter_text)
+    )
 
 
 def _find_notable_name(view: ClusterView, now: int, filter_text: str) -> ProcessName | None:
@@ -152,7 +161,7 @@ def adjacent_traffic(
 def displayed_story(scene: Scene, traffic: TrafficKey | None = None) -> Story:
     """Return the examples of a row of the traffic table, or else the followed process's story."""
     choices = traffic, scene.followed_process, scene.filter
-    sources = scene.view, scene.payloads
+    sources = *_story_sources(scene.view, scene.now), scene.payloads or None
     return _STORIES.get_for_all(sources, choices, lambda: _build_story(scene, traffic))
 
 

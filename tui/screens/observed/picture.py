@@ -276,11 +276,11 @@ def paint_named_ring(
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
         subtitle = ""
     inner, entries = box.inset(1, 1), _ring_legend(scene, ring, state)
+    if highlighted_key_placement(scene, layout) is None:
+        entries += followed_process_legend(scene, box.width)
     segments, note = _ring_segments_and_legend(layout, scene.selected)
     entries += [note] * bool(segment_label_boxes(inner.width, inner.height, segments))
     entries += [*_arrow_legend(arrows), [("%", "title"), (" owned", "muted")]]
-    if highlighted_key_placement(scene, layout) is None:
-        entries += followed_process_legend(scene, box.width)
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
         drawing = _build_ring_drawing(scene, layout, state, inner, arrows)

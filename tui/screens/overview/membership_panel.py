@@ -15,6 +15,7 @@ from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.observed.process_tags import name_counts
 from tui.screens.panels.claims import check_read_write_guarantees
 from tui.screens.panels.members_table import (
     MemberRows,
@@ -152,6 +153,8 @@ def _master_or_replica_count_cell(members: MemberRows, name: NodeId) -> StyledSp
     view = members.scene.view
     if members.has_masters:
         return current_master_cell(members.scene, view.nodes[name])
+    if view.observed.processes:
+        return name_counts(members.scene).get(name, ""), "muted"
     if engine_info(view) is not None or name not in members.replicas:
         return "", ""
     return counted(members.replicas[name], "replica"), "muted"

@@ -12,6 +12,7 @@ that an external system reports.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
@@ -256,6 +257,9 @@ def _applicable_columns(members: MemberRows, width: int) -> Iterator[_Column]:
         yield _Column("master", _master_cell, None, False)
     if members.replicas and engine_info(view) is None:
         yield _Column("replicas", _replica_count_cell, "ring")
+    if view.observed.processes and view.observed.rings:  # The picture has the shares of the ring.
+        names = Counter(process.node for process in view.observed.processes)
+        yield _Column("names", partial(_count_cell, lambda node: names[node.name], ""), "rooms")
     if reports_metric(view, "hints") and kind == "masterless":
         yield _Column("hints", partial(_count_cell, hint_count, "warn"), "node")
     if reports_metric(view, "hints") and kind == "primary":

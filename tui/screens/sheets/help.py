@@ -54,6 +54,12 @@ _ABOUT_EXTERNAL: Final[dict[ScreenName, str]] = {
     "events": "The changes that polling has detected, with the newest last.",
 }
 """The descriptions that differ for an external system."""
+_ABOUT_APPLICATION: Final = (
+    "The messages between your nodes: one process's story, and a table that ranks all traffic. The "
+    "left and right arrows follow another name, and / filters. Messages within one node aren't visible."
+)
+_TRACE_ACTIONS: Final[tuple[Action, ...]] = ("gossip", "older", "newer", "zoom", "turn", "only")
+"""The shortcuts of the Messages tab that have no effect on an application's messages."""
 _ABOUT_STEP_MODE: Final = (
     "Step mode stops each message of your reads, writes and probes. The up and down arrows select a "
     "message or a timer. Enter delivers the message or fires the timer, x drops the message, and h holds "
@@ -105,6 +111,9 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and screen in key.screens
         and key.action not in TAB_DIGITS
         and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
+        and not (
+            scene.view.application.has_traffic and screen == "flow" and key.action in _TRACE_ACTIONS
+        )
         and (controls_simulation(scene) or not key.simulated)
         and is_supported(key.action, scene)
         and (scene.can_inject_faults or not key.injects_fault)
@@ -135,6 +144,8 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
         "Commands (type : first)": _command_help_lines(scene, width),
     }
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
+    if scene.view.application.has_traffic:
+        about = about | {"flow": _ABOUT_APPLICATION}
     if scene.stepping is not None:
         about = about | {"flow": _ABOUT_STEP_MODE}
     symbols = _state_legend_lines(

@@ -61,6 +61,8 @@ def exchange_rows(
     tracked: TrackedMessage, reply: TrackedMessage | None, text_of: MessageText
 ) -> list[SequenceRow]:
     """Return the rows of a message and of its reply."""
+    if tracked.abandoned_at and reply is not None and reply.delivery in ("held", "lost"):
+        tracked = replace(tracked, answer="unanswered", reply_id=0)
     rows = [message_row(tracked, text_of)]
     if reply is not None:
         row = message_row(reply, text_of)

@@ -31,10 +31,10 @@ _ESSENTIAL, _PROBLEM, _FAULT, _LAST_CALL, _CONTEXT, _ROUTINE = range(6)
 """The ranks of steps, best first."""
 _PENALTY: Final = 6
 """The ranks that a step loses for each similar step that is newer, or for an earlier fault."""
-_STEPS_MAX: Final = 60
+_STEPS_MAX: Final = 30
 _LIVES_MAX: Final = 12
 _POLL_LAG_US: Final = 3_000_000
-_PROMPT_REPLY_US: Final = 100_000
+_PROMPT_REPLY_US: Final = 500_000
 """The latency up to which a reply is drawn directly below its call."""
 
 
@@ -122,7 +122,8 @@ def _message_steps(
     for tracked in reversed(application.messages.values()):
         message = tracked.message
         # Routine messages appear once per count, because they would scroll too fast to be read.
-        is_too_new = 0 < application.counted_at < message.at and not tracked.problem
+        due = message.at + (_PROMPT_REPLY_US if tracked.answer == "waiting" else 0)
+        is_too_new = 0 < application.counted_at < due and not tracked.problem
         if is_too_new or message.call_id in application.messages:
             continue
         if (rank := rank_of(tracked)) is None:
@@ -195,7 +196,9 @@ def _name_exchange_steps(
         if is_exchange and fault_at <= message.at <= end.at:
             row = message_row(tracked, text_of)
             if not tracked.problem:
-                row = replace(row, labels=(":global exchanges names", message.tag))
+                row = replace(
+                    row, labels=(":global exchanges names", ":global :exchange", message.tag)
+                )
             return [StoryStep(_CONTEXT, [row])]
     return []
 
@@ -228,7 +231,7 @@ def fit_story(steps: Sequence[StoryStep], rows_max: int) -> tuple[SequenceRow, .
             continue
         began = step.rows[0].fact.at
         for row in step.rows:
-            is_prompt = row.fact.at - began <= _PROMPT_REPLY_US
+            is_prompt = row.role != "warn" and row.fact.at - began <= _PROMPT_REPLY_US
             placed.append((began if is_prompt else row.fact.at, index, row))
     placed.sort(key=lambda each: each[:2])
     return tuple(row for _, _, row in placed)

@@ -9,8 +9,10 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from cluster.values.process_messages import LinkMode, MessageKind, ProcessMessage
 from tui.view.application import ApplicationView
+from tui.view.format import duration
 from tui.view.memo import IdentityCache
 
+_LAG_MAX_US: Final = 2_000_000
 _MODE_NOTICES: Final[dict[LinkMode, tuple[str, ...]]] = {
     "encrypted": ("TLS: only bytes are counted", "TLS: bytes only"),
     "unreadable": ("unreadable stream: only bytes are counted", "unreadable: bytes only"),
@@ -85,6 +87,23 @@ def _rank(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
     return sorted(rows.values(), key=rank)
 
 
+def rates_by_subject(application: ApplicationView) -> list[tuple[str, bool, float]]:
+    """Return the rate of each library, of the other calls and of each other tag, highest first.
+    The flag says whether the subject is a library.
+    """
+    totals: Counter[tuple[str, bool]] = Counter()
+    for interval in application.counts:
+        for count in interval.counts:
+            if count.library:
+                totals[count.library, True] += count.messages
+            elif count.kind == "call":
+                totals["calls", False] += count.messages
+            elif count.kind not in ("reply", "signal"):
+                totals[count.tag or count.kind, False] += count.messages
+    seconds = _counted_seconds(application)
+    return [(*subject, total / seconds) for subject, total in totals.most_common()]
+
+
 def ticks_per_second(application: ApplicationView) -> float:
     ticks = sum(link.ticks for interval in application.counts for link in interval.links)
     return ticks / _counted_seconds(application)
@@ -96,4 +115,7 @@ def decoding_notice(application: ApplicationView) -> tuple[str, ...]:
     for mode, variants in _MODE_NOTICES.items():
         if mode in modes:
             return variants
+    if application.lag_us > _LAG_MAX_US:
+        lag = duration(application.lag_us)
+        return (f"decoding is {lag} behind", f"{lag} behind")
     return ()

@@ -84,6 +84,7 @@ def test_a_call_shows_its_outcome(held: bool, outcome: MessageOutcome | None, la
     app.poll(20)
     if outcome:
         app.update(call, outcome)
+    app.poll(2)
     app.count()
     assert label in text_of(app)
     assert ("no reply" in text_of(app)) == (outcome == "unanswered")
@@ -106,6 +107,26 @@ def test_the_screen_says_what_it_cannot_show(
     app = ObservedApplication()
     app.count(mode=mode)
     assert notice in text_of(app, screen)
+
+
+@pytest.mark.wording
+def test_a_call_whose_reply_is_lost_has_no_reply() -> None:
+    app, caller = ObservedApplication(), replace(CLIENT, node=N1)
+    call = app.send("call", caller, CART, ":add")
+    reply = app.send("reply", CART, caller, ":ok", call_id=call.id, held=True)
+    app.update(reply, "lost")
+    app.update(call, "unanswered")
+    assert ":add (no reply" in text_of(app)
+    assert ":ok (lost)" in text_of(app)
+
+
+@pytest.mark.wording
+def test_the_screen_says_that_decoding_is_behind() -> None:
+    app = ObservedApplication()
+    app.send("cast", CLIENT, CART, ":add", at=app.at - 9_000_000)
+    assert "9.0 s behind" in text_of(app)
+    app.count()
+    assert "behind" not in text_of(app)
 
 
 def test_a_few_large_messages_outrank_many_small_ones(lost: ObservedApplication) -> None:
