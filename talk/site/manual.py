@@ -2,7 +2,7 @@
 
 The pages in docs/ are written in GitHub's Markdown, so that they can also be read in the repository
 and with `help`. This module adapts a temporary copy for Zensical, and takes the navigation from the
-table in docs/README.md. A link to a missing page or heading fails the build.
+index, docs/README.md. A link to a missing page or heading fails the build.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import sys
 from html import escape
 from importlib.metadata import distribution
 from importlib.util import find_spec
+from itertools import groupby
 from pathlib import Path
 from threading import Event
 from typing import Any, Final
@@ -23,7 +24,7 @@ from markdown_it import MarkdownIt
 
 from talk.site.vendor import run_tool, scratch_directory
 from tui.cli.errors import EXIT_FAILURE, CommandError
-from tui.cli.manual_pages import ROOT, manual_directory
+from tui.cli.manual_pages import ROOT, manual_directory, parse_index
 
 HANDOUT: Final = "handout.html"
 IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experiments.md"}
@@ -147,11 +148,14 @@ def _indent_lists(text: str) -> str:
 
 
 def _parse_navigation(index_markdown: str) -> list[dict[str, Any]]:
-    """Return the navigation tree, with a section for each row of the table in `index_markdown`."""
-    sections = [
-        {goal: [{title: path} for title, path in re.findall(r"\[([^\]]+)\]\(([^)]+)\)", links)]}
-        for goal, links in re.findall(r"(?m)^\| (.+?) \| (\[.+) \|$", index_markdown)
-    ]
+    """Return the navigation tree, with the parts and the topics of `index_markdown`."""
+    sections: list[dict[str, Any]] = []
+    for part, in_part in groupby(parse_index(index_markdown), lambda entry: entry.part):
+        items: list[dict[str, Any]] = []
+        for topic, entries in groupby(in_part, lambda entry: entry.topic):
+            pages = [{entry.title: entry.path} for entry in entries]
+            items += [{topic: pages}] if topic else pages
+        sections.append({part: items})
     return [
         {"Contents": "README.md"},
         *sections,

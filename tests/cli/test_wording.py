@@ -286,8 +286,8 @@ def test_output_contains_its_phrases(scenario: str) -> None:
     assert [phrase for phrase in phrases if phrase not in text] == [], text
 
 
-def test_up_prints_the_line_that_the_readme_shows() -> None:
+def test_up_prints_the_line_that_the_guide_shows() -> None:
     fields = {"name": "n1", "pid": 27750, "gossip": "127.0.0.1:57396", "window": "127.0.0.1:45083"}
     line = _format_ready_line(msgspec.convert(fields | {"data": ""}, StartedNode), json=False)
     assert line == "n1  http   http://127.0.0.1:45083  gossip 127.0.0.1:57396  pid 27750"
-    assert line in (Path(__file__).parents[2] / "README.md").read_text("utf-8")
+    assert line in (Path(__file__).parents[2] / "docs/guide/store-data.md").read_text("utf-8")

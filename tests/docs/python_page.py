@@ -19,24 +19,11 @@ This page lists every name that `import masterless` provides. For examples, read
 These names, and the objects that their methods return, are the public API. All other names are
 internal, including everything in the packages `cluster`, `tui` and `talk`. An internal name can change
 in any release. The names of [earlier releases](../operations/upgrade.md) still work, but a name that has moved issues a
-`DeprecationWarning`.
+`DeprecationWarning`. The exceptions are [a few undocumented helpers](../contributing/compatibility.md#retired-names) of release 0.1.
 """
 ASYNC_CLIENT = """
 The constructor has no `transport` argument. Every method except `subscribe` is a coroutine, and `subscribe`
 returns an [`AsyncSubscription`](#asyncsubscription). Close the subscriptions before you close the client.
-"""
-MAIN_ATTRIBUTES = {
-    "ClusterView": ("at", "nodes", "events", "incidents", "adapter_findings", "observed"),
-    "NodeView": ("window", "connected", "reported_at", "beliefs", "transfers", "rule", "extras"),
-    "Finding": ("code", "subcode", "severity", "alarm", "impact", "cause", "next_step", "nodes", "since"),
-    "Incident": ("subjects", "removed", "returned"),
-    "EngineInfo": ("engine",),
-    "IncidentStage": (),
-    "Milestone": (),
-    "Config": (),
-}  # fmt: skip
-"""For each of these classes, the attributes that the API reference documents in full. The remaining
-attributes are listed by name only.
 """
 DESCRIBED_IN = {
     "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
@@ -82,14 +69,8 @@ def _section(target: Any) -> Iterator[str]:
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
     attributes = [each for node in nodes for each in source.attributes(node)]
-    if (main := MAIN_ATTRIBUTES.get(name)) is not None:
-        attributes = [
-            a if a.name in main else a._replace(annotation="", doc="") for a in attributes
-        ]
     yield from _attributes(attributes)
-    if main is not None:
-        path = f"{target.__module__.replace('.', '/')}.py"
-        yield DESCRIBED_IN.get(name, f"The source file `{path}` documents the other attributes.")
+    yield DESCRIBED_IN.get(name, "")
     if name == "Simulation":
         yield f"The methods {code_list(SAME_AS_LOCAL_CLUSTER)} work like those of [`LocalCluster`](#localcluster)."
         methods = {key: each for key, each in methods.items() if key not in SAME_AS_LOCAL_CLUSTER}

@@ -1,14 +1,14 @@
 """Generates the screenshots in docs/images: `python -m tests.docs.screenshots`.
 
-A seeded simulation follows the steps of docs/getting-started.md, and the dashboard's own painters
-draw each screen. The same code therefore always produces the same files. The Elixir screenshot is
-the end of `elixir.rec`, a recording of three real nodes that run Horde, libring and Phoenix.PubSub.
-The README's animation is not from the simulator either;
-`tests.tui.export.test_export` generates it from a real recording.
+The product's own painters draw each screen. Most screens show a seeded simulation, which follows the
+steps of docs/getting-started.md or the scenario of a concept page. The README's animation, the slide
+and the Elixir screens show recordings of real nodes. The screenshots of Cassandra and CouchDB need
+those servers, so this command leaves them unchanged.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -20,20 +20,26 @@ from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.sim.interactive.commands import (
     AdvanceTime,
+    Replay,
     Setup,
     SimCommand,
     SimResponse,
 )
+from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.fault_actions import parse_fault
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
+from cluster.values.steps import StepState, parse_step
+from talk.site.manual import SCENARIO
+from tests.docs.talk_screenshots import talk_frames
+from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
-from tui.names import ScreenName
+from tui.names import TABS_BY_NAME, ScreenName
 from tui.recording.live_buffer import LiveBuffer
 from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus
@@ -43,6 +49,7 @@ from tui.sources.simulated_keys import build_key_replicas, with_result
 from tui.view.key_inspection import KeyInspection
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView, Simulated
+from tui.view.stepping import StepModeView
 
 IMAGES: Final = Path(__file__).parents[2] / "docs" / "images"
 ELIXIR_RECORDING: Final = Path(__file__).parents[1] / "tui" / "export" / "elixir.rec"
@@ -51,18 +58,20 @@ WIDTH, HEIGHT = 120, 36
 STEP_US: Final = 50 * MS
 KEY: Final = "greeting"
 VICTIM: Final = NodeId("n3")
+DEMO: Final = Setup(SEED, nodes=5, rooms=40)
 
 
 class Tutorial:
     """A simulated cluster, and the state that a dashboard would keep about it."""
 
-    def __init__(self) -> None:
+    def __init__(self, start: Setup | Replay = DEMO) -> None:
         self._session = WatchSession()
         self._timeline = LiveBuffer()
         self._operation: KeyOperation | None = None
         self.view = ClusterView()
         self.now = 0
-        self._send(Setup(SEED, nodes=5, rooms=40))
+        self._stepping: StepState | None = None
+        self._send(start)
 
     def _send(self, order: SimCommand) -> SimResponse:
         answer = self._session.handle_command(order)
@@ -70,9 +79,10 @@ class Tutorial:
         self.now = answer.now
         self.view = fold(self.view, answer.facts)
         self._timeline.add(answer.facts, self.view, answer.now)
+        self._stepping = answer.stepping
         for result in answer.results:
-            assert self._operation is not None
-            self._operation = with_result(self._operation, result)
+            if self._operation is not None:
+                self._operation = with_result(self._operation, result)
         return answer
 
     def run(self, duration_us: int) -> None:
@@ -95,6 +105,15 @@ class Tutorial:
         assert self._operation.outcome == "ok"
         return describe_operation(self._operation)
 
+    def step_through_write(self, deliveries: int) -> None:
+        """Enter step mode, start a write, and deliver its oldest messages."""
+        node = NodeId("n4")
+        self._send(parse_step("step"))
+        self._operation = KeyOperation("put", "cat", "new", node, self.now)
+        self._send(ManualRequest(2, "put", node, b"cat", b"new"))
+        for _ in range(deliveries):
+            self._send(parse_step("deliver * * *"))
+
     def inspect(self, key: str) -> KeyInspection:
         nodes = tuple(self.view.nodes)
         stored = self._send(ReplicaQuery(key.encode(), nodes)).stored
@@ -115,7 +134,18 @@ class Tutorial:
             followed_key=self._operation.key if self._operation else "",
             writable=True,
             operation=self._operation,
+            can_step=True,
+            stepping=StepModeView(self._stepping) if self._stepping else None,
         )
+
+
+def concept_scenario(page: str, until_s: int) -> Tutorial:
+    """Run the scenario of a concept page until the simulated time `until_s`."""
+    (text,) = SCENARIO.findall((IMAGES.parent / "concepts" / f"{page}.md").read_text("utf-8"))
+    link = parse_link(text, TABS_BY_NAME)
+    cluster = Tutorial(Replay(link.setup, link.actions, link.shown_from))
+    cluster.run(until_s * SECOND)
+    return cluster
 
 
 def comparison() -> CompareState:
@@ -169,9 +199,24 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "compare", "compare", replace(cluster.scene(), compare=comparison())
     yield "elixir", "home", elixir_scene()
 
+    cluster.step_through_write(deliveries=2)
+    yield "step", "flow", cluster.scene()
+
+    cluster = concept_scenario("conflicts", until_s=14)
+    yield "split", "home", cluster.scene()
+    cluster.run(10 * SECOND)
+    yield (
+        "siblings",
+        "key",
+        replace(cluster.scene(), inspection=cluster.inspect("cart"), followed_key="cart"),
+    )
+    yield "split-brain", "home", concept_scenario("architectures", until_s=16).scene()
+    yield "majority", "home", concept_scenario("majority", until_s=16).scene()
+
 
 def screenshots() -> dict[str, Frame]:
-    return {name: paint_screen(screen, scene, WIDTH, HEIGHT) for name, screen, scene in scenes()}
+    frames = {name: paint_screen(screen, scene, WIDTH, HEIGHT) for name, screen, scene in scenes()}
+    return frames | asyncio.run(talk_frames())
 
 
 def main() -> None:
@@ -179,6 +224,8 @@ def main() -> None:
         path = IMAGES / f"{name}.svg"
         path.write_text(render_animated_svg([(0.0, frame)], "dark"), "utf-8")
         print(f"Wrote {path.name}")
+    PICTURE.write_text(readme_animation(), "utf-8")
+    print(f"Wrote {PICTURE.name}")
 
 
 if __name__ == "__main__":

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import re
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 import masterless
 from tests.docs.code_tour import source_of
-from tui.cli.manual_pages import ALIASES, page_files
+from tui.cli.manual_pages import ALIASES, page_files, parse_index
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
+INDEX = parse_index((DOCS / "README.md").read_text("utf-8"))
+GUIDE = [DOCS / entry.path for entry in INDEX if entry.part == "Guide"]
 
 
 def test_every_table_row_has_as_many_cells_as_its_header() -> None:
@@ -26,7 +29,7 @@ def test_every_table_row_has_as_many_cells_as_its_header() -> None:
 
 
 def test_index_lists_every_page() -> None:
-    listed = re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text("utf-8"))
+    listed = [entry.path for entry in INDEX]
     pages = {page.relative_to(DOCS).as_posix() for page in DOCS.rglob("*.md")}
     assert pages - {"README.md", *listed} == set()
 
@@ -62,3 +65,22 @@ def test_every_lesson_ends_by_naming_code_that_exists() -> None:
         for name, path in references:
             assert (ROOT / path).is_file()
             assert not name or source_of(path, name)
+
+
+def test_each_guide_page_ends_with_a_link_to_the_next() -> None:
+    assert len(GUIDE) > 1
+    for page, following in pairwise(GUIDE):
+        assert page.read_text("utf-8").endswith(f"{following.name})\n"), page.name
+
+
+def test_each_guide_and_concept_page_has_a_picture() -> None:
+    pages = (*GUIDE, *(DOCS / "concepts").glob("*.md"))
+    assert [page.name for page in pages if "\n![" not in page.read_text("utf-8")] == []
+
+
+def test_pictures_are_used_and_small() -> None:
+    text = "".join(page.read_text("utf-8") for page in (ROOT / "README.md", *DOCS.rglob("*.md")))
+    for picture in (DOCS / "images").iterdir():
+        assert f"images/{picture.name})" in text, picture.name
+        is_animated = "<animate" in picture.read_text("utf-8")
+        assert picture.stat().st_size < (900_000 if is_animated else 100_000), picture.name

@@ -6,9 +6,10 @@ The name of a page is its path under docs/ without the extension, such as `conce
 from __future__ import annotations
 
 import posixpath
+import re
 from collections import Counter
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 PACKAGES: Final = ("cluster", "tui", "talk")
@@ -40,6 +41,30 @@ ALIASES: Final = {
     "writing": "writing-decks",
 }
 """Short names of pages. Like a full name, an alias takes precedence over a command or a term."""
+
+
+class IndexEntry(NamedTuple):
+    """A page as docs/README.md lists it."""
+
+    part: str
+    """The heading above the entry, such as "Guide"."""
+    topic: str
+    """The first cell of the entry's table row, or an empty string for a list item."""
+    title: str
+    path: str
+
+
+def parse_index(markdown: str) -> list[IndexEntry]:
+    """Return the pages in the lists and tables of the manual's index, in their order."""
+    entries: list[IndexEntry] = []
+    part = ""
+    for line in markdown.splitlines():
+        if line.startswith("#"):
+            part = line.lstrip("# ")
+        elif item := re.match(r"\| (.+?) \||- |\d+\. ", line):
+            for title, path in re.findall(r"\[([^\]]+)\]\(([^)]+)\)", line):
+                entries.append(IndexEntry(part, item[1] or "", title, path))
+    return entries
 
 
 def page_name(relative_path: str) -> str:

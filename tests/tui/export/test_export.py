@@ -1,6 +1,6 @@
 """Tests of the export of recordings to SVG, HTML and asciicast files.
 
-`python -m tests.tui.export.test_export` regenerates the README's animation.
+`python -m tests.docs.screenshots` regenerates the README's animation.
 """
 
 from __future__ import annotations
@@ -17,30 +17,17 @@ import pytest
 
 import masterless
 from tests.chromium import NEEDS_CHROMIUM, chromium
+from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.draw.svg import QUARTERS
 from tui.export.files import (
     ExportOptions,
     export_timeline,
     partial_export_notes,
-    render_animated_svg,
-    timestamped_frames,
 )
 from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
-PICTURE = ROOT / "docs" / "images" / "overview.svg"
-README_RECORDING = Path(__file__).with_name("recovered-n3.rec")
-"""Thirteen seconds of the real demo, in which n3 is killed, is restarted and catches up."""
-
-
-def readme_animation() -> str:
-    """Return the README's animation. It has two frames per second to keep the file small."""
-    options = ExportOptions(width=120, height=36, at_us=500_000, lasting_us=12_000_000, live=True)
-    with Recording(README_RECORDING) as recording:
-        return render_animated_svg(
-            list(timestamped_frames(recording, options))[::2], options.palette
-        )
 
 
 @pytest.mark.slow
@@ -48,7 +35,7 @@ def readme_animation() -> str:
 def test_the_readme_shows_the_current_overview() -> None:
     # Compared outside the assertion, because pytest is very slow to diff texts of this size.
     is_current = readme_animation() == PICTURE.read_text("utf-8")
-    assert is_current, "the Overview has changed; run python -m tests.tui.export.test_export"
+    assert is_current, "the Overview has changed; run python -m tests.docs.screenshots"
     assert f"]({PICTURE.relative_to(ROOT)})" in (ROOT / "README.md").read_text()
 
 
@@ -274,7 +261,3 @@ def test_recording_with_a_non_utf8_name_is_exported(tmp_path: Path) -> None:
     strange.write_bytes(RECORDING.read_bytes())
     assert masterless.main(["replay", str(strange), "--export", str(tmp_path / "a.svg")]) == 0
     ElementTree.parse(tmp_path / "a.svg")
-
-
-if __name__ == "__main__":
-    PICTURE.write_text(readme_animation(), "utf-8")

@@ -6,20 +6,24 @@ import argparse
 import os
 import re
 from collections.abc import Iterable
+from itertools import groupby
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
 from cluster.errors import ExitStatus
+from tui.cli import manual_pages
 from tui.cli.argument_types import address, parse_output_directory, parse_output_file
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
-from tui.cli.manual_pages import PACKAGES as PACKAGES
 from tui.cli.manual_pages import (
+    INDEX,
     ROOT,
     full_names_by_short_name,
     page_files,
     page_files_with_aliases,
+    parse_index,
     resolve_page_link,
 )
+from tui.cli.manual_pages import PACKAGES as PACKAGES
 from tui.cli.manual_search import search_manual
 from tui.cli.output import say
 from tui.cli.parser import Commands, suggest_closest
@@ -147,14 +151,20 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
 
 
 def _list_topics(commands: Commands, prog: str) -> None:
-    say(commands.top.format_help())
-    say(wrap_to_terminal(f"manual pages (run `{prog} help PAGE` to read one):"))
-    files = page_files()
-    width = max(map(len, files), default=0) + 2
-    for name, path in files.items():
-        with path.open(encoding="utf-8") as page:
-            title = page.readline().strip("# \n")
-        say(format_entry(name, title, width))
+    """List the commands and the pages by name. Only the guide's pages get a line each."""
+    say(wrap_to_terminal(f"Run `{prog} help NAME` to read a page or the options of a command."))
+    index = page_files().get(INDEX)
+    listed = parse_index(index.read_text(encoding="utf-8")) if index else []
+    for (part, topic), entries in groupby(listed, lambda entry: (entry.part, entry.topic)):
+        titles = {manual_pages.page_name(entry.path): entry.title for entry in entries}
+        say(f"\n{wrap_to_terminal(f'{part}: {topic}')}")
+        if part == listed[0].part:
+            width = max(map(len, titles)) + 2
+            say("\n".join(format_entry(name, title, width) for name, title in titles.items()))
+        else:
+            say(wrap_to_terminal(", ".join(titles), "  "))
+    say(f"\n{wrap_to_terminal(f'Commands (`{prog} --help` describes them):')}")
+    say(wrap_to_terminal(", ".join(sorted(commands.parsers)), "  "))
     terms = f"Run `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
     terms += " Any other text is searched for in the manual."
     say(f"\n{wrap_to_terminal(terms)}")

@@ -1,0 +1,69 @@
+"""Draws a slide and a lesson for `tests.docs.screenshots`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from cluster.experiments.pairs.model import PAIRS
+from talk.check import check_deck
+from talk.deck.parser import open_deck
+from talk.export import capture_slide_scene
+from talk.learn.app import _LESSON_KEYS, _MORE_KEYS
+from talk.learn.backends import SimulatedLessonBackend
+from talk.learn.check import run_lesson
+from talk.learn.lesson import open_lessons
+from talk.learn.screen import StepDiagram, displayed_diagram, paint_lesson, paint_lesson_footer
+from talk.learn.session import LessonSession
+from talk.pictures.slide import DiagramData
+from talk.stage.measures import MEASURES
+from talk.stage.painting import paint_slide
+from talk.stage.performance import RunningTalk
+from talk.stage.recorded import open_recording
+from tui.draw.frame import Frame
+from tui.scene import Scene
+
+SLIDES: Final = Path(__file__).parents[2] / "talk" / "slides"
+SLIDE_TITLE: Final = "Two masters, both absolutely sure"
+LESSON_NUMBER: Final = 6
+SIZE: Final = (100, 30)
+
+
+async def slide_frames() -> list[Frame]:
+    """Play one slide from the bundled rehearsal, and return a frame for each of its steps."""
+    deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
+    index = [slide.title for slide in deck.slides].index(SLIDE_TITLE)
+    backend = open_recording(SLIDES / deck.fallback, deck, real_time=False)
+    frames: list[Frame] = []
+
+    def draw(talk: RunningTalk) -> None:
+        frames.append(paint_slide(capture_slide_scene(talk), *SIZE))
+
+    await check_deck(deck, backend, lambda _report: None, only_slide_index=index, on_step=draw)
+    return frames
+
+
+async def lesson_frame() -> Frame:
+    """Return the screen of the lesson's last question, before the reader has answered."""
+    backend = SimulatedLessonBackend(1)
+    frames: list[Frame] = []
+
+    def draw(session: LessonSession) -> None:
+        view = displayed_diagram(session.state)
+        if view is not None and session.state.has_open_question:
+            key = view.options.get("key", "")
+            scene = Scene(
+                session.performance.view, backend.now, followed_key=key, simulated_nodes=True
+            )
+            picture = StepDiagram(view, session.copies, DiagramData())
+            frame, _ = paint_lesson(scene, SIZE, session.state, picture)
+            paint_lesson_footer(frame, scene, (*_LESSON_KEYS, *_MORE_KEYS))
+            frames.append(frame)
+
+    await run_lesson(open_lessons()[LESSON_NUMBER - 1], backend, on_tick=draw)
+    return frames[-1]
+
+
+async def talk_frames() -> dict[str, Frame]:
+    steps = await slide_frames()
+    return {"slide": steps[-2], "lesson": await lesson_frame()}
