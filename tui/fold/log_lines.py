@@ -48,6 +48,8 @@ from cluster.facts import (
     SupervisorEscalated,
     SuspicionConfirmed,
     SuspicionRaised,
+    TermBegan,
+    TermEnded,
     TermRefused,
     TopicDelivered,
     TopicPublished,
@@ -63,7 +65,7 @@ from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, describe_observed_change
 from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.placement import partitions_by_node
-from tui.status.state.system import traits_of
+from tui.status.state.system import external_system_info_of, traits_of
 from tui.status.text.event_log import (
     WAYS,
     describe_slot_change,
@@ -440,8 +442,23 @@ def describe_flow_loss(payload: FlowLost, *_: object) -> Phrase:
     return Phrase(f"lost {counted(payload.count, 'item')} {route}", "bad")
 
 
-def describe_master_chosen(payload: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
-    text = f"follows {payload.master}" if payload.master else "has no master"
+def _master_role_name(draft: ViewDraft) -> str:
+    """Return "leader" for an external system without a ring, which elects one node for all keys."""
+    engine = external_system_info_of(draft.nodes)
+    return "leader" if engine is not None and "ring" not in engine.metrics else "master"
+
+
+def describe_term_began(payload: TermBegan, _: Fact, draft: ViewDraft) -> Phrase:
+    return Phrase(f"became {_master_role_name(draft)} in term {payload.term}", "good")
+
+
+def describe_term_ended(payload: TermEnded, _: Fact, draft: ViewDraft) -> Phrase:
+    role = _master_role_name(draft)
+    return Phrase(f"stepped down as {role} of term {payload.term}: {payload.why}", "warn")
+
+
+def describe_master_chosen(payload: MasterChosen, fact: Fact, draft: ViewDraft) -> Phrase:
+    text = f"follows {payload.master}" if payload.master else f"has no {_master_role_name(draft)}"
     if payload.master == fact.node:
         text = "considers itself the master"
     in_term = f" in term {payload.term}" if payload.term else ""

@@ -99,6 +99,18 @@ def test_kill_leaves_no_process_and_listeners_are_local(laptop: Laptop) -> None:
         laptop.restore_link()
 
 
+def test_forwards_of_the_configuration_are_not_opened(laptop: Laptop) -> None:
+    configuration = HOME / ".ssh/config"
+    original = configuration.read_text()
+    configuration.write_text(f"LocalForward 0.0.0.0:5432 n1:6379\n{original}")
+    try:
+        with watching(laptop.start("status", REDIS, "--via", "ssh://inner", "--watch", "--json")) as output:  # fmt: skip
+            output.wait_for(*FINE)
+            assert "0.0.0.0:5432" not in laptop.rig.run(laptop.command("ss", "-Hltn"))
+    finally:
+        configuration.write_text(original)
+
+
 @pytest.mark.parametrize("key", [b"q", b"\x03"], ids=["q", "ctrl-c"])
 def test_host_key_prompt_precedes_the_dashboard(laptop: Laptop, key: bytes) -> None:
     known_hosts = HOME / ".ssh/known_hosts"

@@ -23,6 +23,7 @@ from tui.cli.text.observed_report import (
 from tui.cli.text.status_report import NodeStatus, PredictionStatus, Reason, RuleStatus, Status
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.replication import REPLICA_ALARMS
+from tui.status.health.findings import assess_health
 from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
@@ -91,7 +92,8 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
         return [f"{STILL_SERVING_PREFIX}{uncapitalize(line.full_text, view.nodes)}"]
     detailed = list(view.adapter_findings)
     detailed += [span.finding for span in line.spans if span.finding.subcode in REPLICA_ALARMS]
-    if not any(finding.alarm or finding.next_step for finding in detailed):
+    is_unverified = bool(detailed and assess_health(view, now).unverified)
+    if not is_unverified and not any(finding.alarm or finding.next_step for finding in detailed):
         return [line.full_text]
     lines: list[str] = []
     for span in line.spans:

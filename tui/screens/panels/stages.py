@@ -455,6 +455,7 @@ def describe_stage_blocker(
     node = "the other side" if incident.sides else incident.subject
     nodes = joined(stage.wait_nodes, max_names)
     state = "dead" if stage.name == "dead" else "alive"
+    role = "master" if has_suspicion else "leader"
     texts = {
         "detection": f"a node to suspect {node}"
         if has_suspicion
@@ -470,8 +471,8 @@ def describe_stage_blocker(
         "reports": f"a new report from {nodes}" if nodes else "new reports",
         "tree-comparison": f"a comparison with {nodes}",
         "tree-repair": f"repairs from {nodes}",
-        "election": "the election of a new master",
-        "routing": f"{nodes or 'all nodes'} to use the new master",
+        "election": f"the election of a new {role}",
+        "routing": f"{nodes or 'all nodes'} to use the new {role}",
         "first-report": f"the first report from {node}",
         "reconnection": f"the other nodes to reach {node}",
         "response": f"{node} to respond",

@@ -32,6 +32,7 @@ from tui.screens.observed.recovery import (
     stage_state_symbol,
 )
 from tui.screens.panels.forecast import reported_config
+from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import (
     describe_stage_blocker,
     ended_before_first_poll,
@@ -194,11 +195,14 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         elif amount:
             variants = [f"{amount}, {variants[0]}", *variants, amount]
         return variants, "" if stage.began else "faint"
-    parts = amount or _stage_milestone_text(stage, incident), _stage_ending_text(stage, incident)
+    parts = (
+        amount or _stage_milestone_text(stage, incident),
+        _stage_ending_text(stage, incident, master_role_name(scene)),
+    )
     return [", ".join(filter(None, parts))], "muted"
 
 
-def _stage_ending_text(stage: IncidentStage, incident: Incident) -> str:
+def _stage_ending_text(stage: IncidentStage, incident: Incident, role: str) -> str:
     if stage.overtaken and incident.interrupted and stage.ended == incident.ended:
         return "until it failed again"
     if stage.overtaken and not incident.stage("back").began:
@@ -206,7 +210,7 @@ def _stage_ending_text(stage: IncidentStage, incident: Incident) -> str:
     if stage.overtaken:
         return "until the heal" if incident.sides else "until it returned"
     if stage.name == "promoted":
-        return f"{stage.witness} became master"
+        return f"{stage.witness} became {role}"
     if stage.name == "hints":
         has_new_replicas = incident.stage("rebuilt").count and not incident.sides
         return "sent to new replicas" if has_new_replicas else ""

@@ -39,7 +39,7 @@ _WIPED: Final = (
     "Writes that were only on the wiped disks cannot be recovered.",
     "Wiped disks cannot be recovered.",
 )
-_SEE_STATUS: Final = ("Action needed: run `status` for the next step.", "Action needed.")
+_SEE_STATUS: Final = ("Action needed: run `status` for the details.", "Action needed.")
 _SEE_DIAGNOSIS: Final = ("Action needed: see Diagnosis on the Overview.", "Action needed.")
 
 

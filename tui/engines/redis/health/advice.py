@@ -282,8 +282,8 @@ def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[RepairSte
         where = joined(poll.names_of(others))
         steps.append(RepairStep("start-with-data", f"{short}, or else {where}", short))
         note = (
-            "replicas delete their keys if their master restarts empty; a restarted replica isn't "
-            "elected, so check its keys and run CLUSTER FAILOVER TAKEOVER there, which loses any "
+            "replicas delete their keys if their master restarts empty. A restarted replica isn't "
+            "elected, so check its keys and run CLUSTER FAILOVER TAKEOVER there. That loses any "
             "writes that it never received"
         )
         steps.append(RepairStep("note", note))

@@ -1,0 +1,38 @@
+"""Tests of members that respond at another address than the one in the member list."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.values.findings import Finding
+from tui.engines.poller import Endpoint
+from tui.engines.redis.moved import explain_moved_nodes
+from tui.engines.redis.replies import parse_cluster_nodes
+
+NODE_ID = "a" * 40
+ISOLATED = Finding("queries-refused", "", subcode="cluster-down-masters-isolated")
+
+
+@pytest.mark.parametrize(
+    ("polled_at", "resolved_ip", "flags", "has_moved"),
+    [
+        ("10.0.0.9:6379", "", "master,fail?", True),
+        ("redis-0:6379", "10.0.0.9", "master,fail?", True),
+        ("10.0.0.1:6379", "", "master,fail?", False),
+        ("redis-0:6379", "", "master,fail?", False),
+        ("127.0.0.1:7001", "", "master,fail?", False),
+        ("10.0.0.9:6379", "", "master", False),
+    ],
+    ids=["new-ip", "resolved-name", "same-ip", "unresolved-name", "forwarded", "translated"],
+)
+def test_redis_outage_names_a_new_address_only_with_evidence(
+    polled_at, resolved_ip, flags, has_moved
+) -> None:
+    lines = parse_cluster_nodes(f"{NODE_ID} 10.0.0.1:6379@16379 {flags} - 0 0 1 connected 0-99\n")
+    server = SimpleNamespace(lines=lines)
+    endpoint = Endpoint([polled_at], print, is_seed=True)
+    endpoint.id, endpoint.reply, endpoint.connection_log.ip = NODE_ID, server, resolved_ip
+    (finding,) = explain_moved_nodes((ISOLATED,), {"r1": endpoint}, [server])
+    assert (finding != ISOLATED) == ("10.0.0.9 6379" in finding.next_step) == has_moved
