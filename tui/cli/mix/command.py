@@ -43,7 +43,7 @@ def add_mix_command(commands: Commands) -> None:
         help="Writes per second through each node, from 1 to 500 (default: 10)")  # fmt: skip
     add("--record", type=Path, metavar="FILE.rec", help="Also record the run to a new file")
     add("--payloads", action="store_true",
-        help="Include the values inside messages in recordings, screenshots and reports, which "
+        help="Include the values inside messages in recordings and screenshots, which "
         "otherwise have only names, tags and sizes")  # fmt: skip
     add("--check", action="store_true",
         help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip

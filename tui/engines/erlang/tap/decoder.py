@@ -63,7 +63,7 @@ class TrafficDecoder:
         self._messages: list[Sighting] = []
         self._last_skip_to: dict[NodeId, int] = defaultdict(int)
 
-    def feed(self, chunk: Chunk) -> None:
+    def feed(self, chunk: Chunk, *, is_behind: bool = False) -> None:
         """Decode a chunk. After any error, the rest of its stream is only counted."""
         stream = chunk.stream
         state = self._streams.get(stream)
@@ -71,6 +71,7 @@ class TrafficDecoder:
             state = self._streams[stream] = _StreamState(stream, self._sampler)
         if state.failure:
             return
+        self._sampler.is_behind = is_behind
         state.is_held = chunk.is_held
         try:
             for packet in state.reader.feed(chunk.data, self._calls.awaited[stream.receiver]):

@@ -11,23 +11,28 @@ from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.erlang.elixir.syntax import format_literal
 from tui.engines.erlang.tap.fates import Sighting
-from tui.engines.erlang.tap.names import NAME_SERVER, Identity
+from tui.engines.erlang.tap.names import HORDE_CRDT_SUFFIX, NAME_SERVER, Identity
 from tui.engines.erlang.tap.signals import tuple_items
-from tui.engines.erlang.tap.text import BROADCAST
 
 PUBSUB: Final = "Phoenix.PubSub"
 LIBRARIES: Final = {
     GLOBAL: r":global(_name_server|_group)?",
     PUBSUB: r"Phoenix\.(PubSub|Tracker|Presence)(\..+)?",
     ":pg": r":pg",
-    "Horde": r"Horde\..+",
+    "Horde": r"Horde(\..+)?",
     "DeltaCrdt": r"DeltaCrdt\..+",
     "Mnesia": r":mnesia(_\w+)?",
     "OTP": r":(net_kernel|rpc|application_controller|dist_ac)",
     "masterless": r"Masterless\.Watcher",
 }
 """The pattern of each library's local names and modules. The first matching library applies."""
-HORDE_CRDT_SUFFIX: Final = ".Crdt"
+LIBRARY_TAGS: Final = {
+    "name_conflict": "Horde",
+    "proxy_operation": "Horde",
+    "mnesia_tm": "Mnesia",
+    "mnesia_locker": "Mnesia",
+}
+"""The tags that identify a library even if both processes are unnamed."""
 EXCHANGE_MAX_US: Final = 10 * SECOND
 REORDERING_US: Final = SECOND // 10
 """Time by which the proxies of two links can disagree about the order of a node's messages."""
@@ -50,8 +55,10 @@ class LibraryLabeller:
             peers[stream.receiver] = message.at + REORDERING_US
         if self._is_conflict_kill(message, sender, receiver):
             return GLOBAL
-        if tag == (BROADCAST,):
+        if signal.topic is not None:
             return PUBSUB
+        if tag and isinstance(tag[0], str) and tag[0] in LIBRARY_TAGS:
+            return LIBRARY_TAGS[tag[0]]
         called = format_literal(signal.function[0]) if signal.function else ""
         return _library_of(
             sender.local_name, sender.module, receiver.local_name, receiver.module, called

@@ -34,8 +34,9 @@ LOOKUP_TIMEOUT_S: Final = 0.25
 REFRESH_US: Final = 10 * SECOND
 """Time after which a process without a name is looked up again."""
 NAME_SERVER: Final = "global_name_server"
-_GENERIC_MODULES: Final = ("proc_lib", "erlang", "gen", "timer", "Elixir.Process")
-"""Modules in which any process can start or wait, and which therefore don't describe it."""
+HORDE_CRDT_SUFFIX: Final = ".Crdt"
+_GENERIC_MODULES: Final = ("proc_lib", "erlang", "erpc")
+"""Modules in which any process can start, and which therefore don't describe it."""
 
 
 class Identity(Struct, gc=False):
@@ -63,7 +64,7 @@ class ProcessDirectory:
         return ProcessRef(node, pid, name, identity.registry)
 
     def learn_from_message(self, signal: Signal) -> None:
-        """Note what OTP's own protocols reveal. They start before a node can be polled."""
+        """Note what the libraries' protocols reveal. They start before a node can be polled."""
         request = tuple_items(signal.content)
         if signal.receiver == NAME_SERVER:
             self._learn_global_names(signal, request)
@@ -72,6 +73,9 @@ class ProcessDirectory:
             scope.module = scope.module or ":pg"
         elif request[1:] == ("features_request",) and signal.receiver == "rex":
             self.identify(signal.sender).module = ":rpc"
+        elif request[:1] == ("diff",) and _is_horde_crdt(signal.receiver):
+            replica = self.identify(signal.sender)
+            replica.module = replica.module or "Horde"
 
     def _learn_global_names(self, signal: Signal, request: tuple[Term, ...]) -> None:
         entries: list[Term] = []
@@ -126,17 +130,16 @@ class ProcessDirectory:
 
     async def _read_identity(self, node: MonitoredNode, process: Pid, name: CallResult) -> None:
         registries = [horde for horde in node.reader.horde_states if horde.is_registry]
-        requests = [initial_call_query(process)]
-        requests += [_info(process, "initial_call"), _info(process, "current_function")]
+        requests = [initial_call_query(process), _info(process, "initial_call")]
         requests += [
             RemoteCall("Elixir.Horde.Registry", "keys", (r.name, process)) for r in registries
         ]
-        started_in, spawned_in, running_in, *keys = await node.member.call(requests)
+        started_in, spawned_in, *keys = await node.member.call(requests)
         identity = self.identify(process)
         if isinstance(local_name := _info_value(name), Atom):
             identity.local_name = _spell(local_name)
-        functions = (started_in, _info_value(spawned_in), _info_value(running_in))
-        identity.module = next(filter(None, map(_module_of, functions)), "")
+        module = _module_of(started_in) or _module_of(_info_value(spawned_in))
+        identity.module = module or identity.module
         for registry, names in zip(registries, keys, strict=True):
             if isinstance(names, list) and names:
                 identity.registry, identity.cluster_name = (
@@ -153,6 +156,10 @@ class ProcessDirectory:
                 self._processes.popitem(last=False)
         self._processes.move_to_end(key)
         return self._processes[key]
+
+
+def _is_horde_crdt(process: Process) -> bool:
+    return isinstance(process, Atom) and process.endswith(HORDE_CRDT_SUFFIX)
 
 
 def _spell(name: Term) -> str:

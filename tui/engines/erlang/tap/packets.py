@@ -163,7 +163,7 @@ class PacketReader:
         is_due = is_awaited or shape.packets >= shape.next_sample
         shape.packets += 1
         shape.bytes += packet.size
-        packet.is_chosen = is_due and self._sampler.should_decode(shape)
+        packet.is_chosen = is_due and self._sampler.should_decode(shape, is_awaited=is_awaited)
         return packet
 
     def _read_first_packet(

@@ -25,6 +25,7 @@ SAMPLES_MAX: Final = 1_000
 """The budget for samples. Exit signals and `DOWN` messages have a second one of this size."""
 FIRST_PACKETS: Final = 20
 """Number of packets of each shape that are decoded before any is skipped."""
+FIRST_PACKETS_WHEN_BEHIND: Final = 2
 FIRST_ENDINGS: Final = 200
 
 
@@ -49,6 +50,8 @@ class Shape(Struct, eq=False, gc=False):
 
 class Sampler:
     def __init__(self) -> None:
+        self.is_behind = False
+        """Whether the machine is too slow even for the budgets."""
         self._unsampled_budget = BURST_MAX
         self._sample_budget = self._ending_budget = SAMPLES_MAX
         self._random = Random(0)
@@ -58,15 +61,18 @@ class Sampler:
         self._unsampled_budget = BURST_MAX if load <= STEADY_MAX else 0
         self._sample_budget = self._ending_budget = SAMPLES_MAX
 
-    def should_decode(self, shape: Shape) -> bool:
+    def should_decode(self, shape: Shape, *, is_awaited: bool) -> bool:
         """Decide about the latest packet of a shape, and schedule the next decision."""
-        if shape.is_ignored:
+        is_ending = shape.action in ENDINGS
+        is_dispensable = not is_awaited and shape.packets > (
+            FIRST_PACKETS if is_ending else FIRST_PACKETS_WHEN_BEHIND
+        )
+        if shape.is_ignored or (self.is_behind and is_dispensable):
             shape.next_sample = 2 * shape.packets  # `RunCounter` learns only from these packets.
             return False
         if self._unsampled_budget > 0:
             self._unsampled_budget -= shape.cost
             return True
-        is_ending = shape.action in ENDINGS
         is_frequent = shape.packets >= (FIRST_ENDINGS if is_ending else FIRST_PACKETS)
         if is_frequent and shape.packets >= shape.next_sample:
             # Random gaps can't fall into step with a sender that takes its receivers in turn.

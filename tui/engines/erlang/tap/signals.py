@@ -1,4 +1,4 @@
-"""Recognizes what a packet means, from the conventions of `:gen`, `:erpc` and `:rpc`."""
+"""Recognizes what a packet means, from the conventions of `:gen`, `:erpc`, `:rpc` and PubSub."""
 
 from __future__ import annotations
 
@@ -36,6 +36,8 @@ class Signal(Struct, gc=False):
     awaits: Literal["send", "spawned", "down"] | None = None
     """The action that carries the reply, if there will be one."""
     function: tuple[Atom, Atom] | None = None
+    topic: Term | None = None
+    """The topic of a Phoenix.PubSub broadcast."""
 
     def describe(self) -> tuple[str, str, str]:
         """Return the tag, the content without its values, and the content with them."""
@@ -43,7 +45,8 @@ class Signal(Struct, gc=False):
             return self.action, self.action, self.action
         if self.function is None:
             tag, outline = tag_and_outline(self.content)
-            return tag, printable(outline), printable(format_value(self.content))
+            topic = "" if self.topic is None else f" on {format_value(self.topic)}"
+            return tag, printable(outline), printable(format_value(self.content) + topic)
         name, arguments = format_function(*self.function), list_items(self.content)
         outline = f"{name}({join_items('_' * len(arguments))})"
         return f"{name}/{len(arguments)}", outline, printable(f"{name}({format_values(arguments)})")
@@ -111,6 +114,8 @@ def _classify_message(signal: Signal) -> None:
                 signal.kind, signal.content, signal.awaits = "call", request, "send"
         case ("$gen_cast", request):
             signal.kind, signal.content = "cast", request
+        case ("forward_to_local", topic, broadcast, _):
+            signal.topic, signal.content = topic, broadcast
         case (tag, _):
             signal.reference = _find_reference(tag)
             if isinstance(tag, Improper) and tag.items == ("alias",):

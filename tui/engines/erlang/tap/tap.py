@@ -27,6 +27,9 @@ from tui.engines.erlang.tap.prefix import ELIDED
 DECODE_EVERY_S: Final = 0.05
 SLICE_S: Final = 0.004
 """Seconds of decoding after which the proxies get a turn."""
+SLICE_MAX_S: Final = 0.1
+BEHIND_US: Final = SECOND
+"""Age of a chunk above which the decoder takes fewer samples, in order to catch up."""
 PUBLISH_EVERY_S: Final = 0.1
 COUNT_EVERY_US: Final = SECOND
 PAYLOADS_MAX: Final = 50_000
@@ -68,9 +71,11 @@ class MessageTap:
         capture = self._capture
         while True:
             self.decode_for(SLICE_S)
-            if capture.chunks:
-                await asyncio.sleep(SLICE_S / 2)
-                continue
+            while capture.chunks:
+                # Take half of the event loop's time, however long the other tasks' turns are.
+                began = time.monotonic()
+                await asyncio.sleep(SLICE_S)
+                self.decode_for(min(time.monotonic() - began, SLICE_MAX_S))
             capture.is_busy.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(DECODE_EVERY_S):
@@ -79,8 +84,10 @@ class MessageTap:
     def decode_for(self, seconds: float) -> None:
         """Decode the captured chunks until none remains or the time has passed."""
         deadline = time.monotonic() + seconds
+        overdue = clock.now() - BEHIND_US
         while self._capture.chunks and time.monotonic() < deadline:
-            self._decoder.feed(self._capture.take())
+            chunk = self._capture.take()
+            self._decoder.feed(chunk, is_behind=chunk.at < overdue)
 
     async def report(self) -> None:
         """Emit the newly decoded messages, and the totals if an interval has ended."""

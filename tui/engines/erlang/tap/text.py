@@ -26,8 +26,6 @@ TEXT_MAX: Final = 240
 STRING_BYTES_MAX: Final = 120
 ITEMS_MAX: Final = 12
 MORE: Final = "..."
-BROADCAST: Final = "forward_to_local"
-"""The tag of the envelope in which Phoenix.PubSub sends a broadcast to another node."""
 
 
 def printable(text: str, max_length: int = TEXT_MAX) -> str:
@@ -47,9 +45,6 @@ def tag_and_outline(term: Term) -> tuple[str, str]:
         tag = printable(format_literal(term), NAME_MAX)
     elif isinstance(struct := get_map_value(term, "__struct__"), Atom):
         tag = printable(f"%{format_literal(struct)}{{}}", NAME_MAX)
-    elif isinstance(term, tuple) and len(term) == 4 and term[0] == BROADCAST:
-        tag, message = tag_and_outline(term[2])
-        return tag or f":{BROADCAST}", f"{{:{BROADCAST}, _, {message}, _}}"
     elif isinstance(term, tuple):
         parts = ["_"] * len(term)
         for index, element in enumerate(term):

@@ -27,6 +27,7 @@ async def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterato
     monkeypatch.setattr(sampling, "STEADY_MAX", 100_000)
     monkeypatch.setattr(sampling, "BURST_MAX", 100_000)
     monkeypatch.setattr(names, "LOOKUP_TIMEOUT_S", 30)
+    monkeypatch.setattr(tap, "BEHIND_US", 10**9)
     monkeypatch.setattr(tap, "COUNT_EVERY_US", 200_000)
     monkeypatch.setenv("ERL_ZFLAGS", "+zdbbl 131072")  # A suspended send isn't traced.
     async with TrafficNodes(tmp_path, tick_s=60).running() as running:

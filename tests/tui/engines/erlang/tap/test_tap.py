@@ -310,4 +310,29 @@ async def test_broadcast_has_the_tag_of_the_applications_message(link: Link) -> 
     link.write(link.out, send((Atom("forward_to_local"), b"room:1", (ADD, 1), Atom("Elixir.Any"))))
     await link.wait()
     assert link.find("send", ":add").library == "Phoenix.PubSub"
-    assert link.messages[0].text == "{:forward_to_local, _, {:add, _}, _}"
+    assert (link.messages[0].text, link.tap.payloads[1]) == ("{:add, _}", '{:add, 1} on "room:1"')
+
+
+@pytest.mark.parametrize(
+    ("receiver", "tag", "library"),
+    [
+        ("mnesia_tm", "commit", "Mnesia"),
+        ("scope", "discover", ":pg"),
+        ("Elixir.Rooms.Crdt", "diff", "Horde"),
+        ("global_cart", "diff", ""),
+    ],
+)
+async def test_library_is_recognized_without_polls(
+    link: Link, receiver: str, tag: str, library: str
+) -> None:
+    link.write(link.out, send((Atom(tag), CLIENT), Atom(receiver)))
+    await link.wait()
+    assert link.messages[0].library == library
+
+
+async def test_decoder_that_is_behind_keeps_the_exits_and_samples_the_rest(link: Link) -> None:
+    link.write(link.out, send(ADD) * 50 + packet((26, CLIENT, SERVER), Atom("kill")) * 10)
+    link.now += 2 * SECOND
+    await link.wait()
+    assert Counter(message.tag for message in link.messages) == {":add": 2, ":kill": 10}
+    assert (link.totals[0].links[0].mode, link.totals[0].counts[0].messages) == ("sampled", 50)
