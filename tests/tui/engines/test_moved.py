@@ -31,8 +31,27 @@ def test_redis_outage_names_a_new_address_only_with_evidence(
     polled_at, resolved_ip, flags, has_moved
 ) -> None:
     lines = parse_cluster_nodes(f"{NODE_ID} 10.0.0.1:6379@16379 {flags} - 0 0 1 connected 0-99\n")
-    server = SimpleNamespace(lines=lines)
+    server = SimpleNamespace(id=NODE_ID, lines=lines, own_entry=lines[0], info={})
     endpoint = Endpoint([polled_at], print, is_seed=True)
     endpoint.id, endpoint.reply, endpoint.connection_log.ip = NODE_ID, server, resolved_ip
     (finding,) = explain_moved_nodes((ISOLATED,), {"r1": endpoint}, [server])
     assert (finding != ISOLATED) == ("10.0.0.9 6379" in finding.next_step) == has_moved
+
+
+@pytest.mark.parametrize(("master_keys", "is_protected"), [(0, True), (5, False)])
+def test_replica_with_more_keys_is_copied_before_the_nodes_meet(master_keys, is_protected) -> None:
+    lines = parse_cluster_nodes(
+        f"{NODE_ID} 10.0.0.1:6379@16379 master,fail? - 0 0 1 connected 0-99\n"
+        f"{'b' * 40} 10.0.0.2:6379@16379 slave,fail? {NODE_ID} 0 0 1 connected\n"
+    )
+    servers = []
+    for line, keys in zip(lines, (master_keys, 5), strict=True):
+        info = {"run_id": "1", "uptime_in_seconds": "9", "db0": f"keys={keys},expires=0"}
+        address = f"{line.ip}0:6379"
+        servers.append(
+            SimpleNamespace(id=line.id, address=address, lines=lines, own_entry=line, info=info)
+        )
+    endpoint = Endpoint([servers[0].address], print, is_seed=True)
+    endpoint.id, endpoint.reply = NODE_ID, servers[0]
+    (finding,) = explain_moved_nodes((ISOLATED,), {"r1": endpoint}, servers)
+    assert (servers[1].address in finding.first_step) == is_protected

@@ -13,7 +13,7 @@ from math import inf
 from typing import Final
 
 from cluster.client.connection_log import ConnectionLog, log_connections
-from cluster.client.connections import open_streams
+from cluster.client.connections import open_socket
 from cluster.client.routing import current_route
 from cluster.client.tls import certificate_reading_context
 from cluster.runtime.tasks import cancel_and_wait
@@ -28,9 +28,11 @@ from tui.view.format import joined
 INTERVAL_S: Final = 600.0
 URGENT_INTERVAL_S: Final = 15.0
 """Seconds between two probes after a certificate's last known expiry."""
-TIMEOUT_S: Final = 1.0
-ROUTED_TIMEOUT_S: Final = 5.0
-"""Timeout of a probe through a route, which might have to start a port forward."""
+UNREAD_INTERVAL_S: Final = 60.0
+CONNECT_TIMEOUT_S: Final = 1.0
+"""Timeout of a direct connection. It is short, because firewalls often hide the peer port."""
+TIMEOUT_S: Final = 4.0
+"""Timeout of a handshake, and of a connection through a route."""
 
 
 class PeerCertificateReader:
@@ -47,6 +49,8 @@ class PeerCertificateReader:
         now_s, is_first = asyncio.get_running_loop().time(), self._task is None
         expires_s = min((x.certificate_expires_s or inf for x in self._logs.values()), default=inf)
         interval_s = URGENT_INTERVAL_S if expires_s < poll.at / 1e6 else INTERVAL_S
+        if any(log.certificate_expires_s is None for log in self._logs.values()):
+            interval_s = min(interval_s, UNREAD_INTERVAL_S)
         is_due = now_s - self._started_at > interval_s or addresses.keys() != self._logs.keys()
         if is_due and (self._task is None or self._task.done()):
             self._started_at = now_s
@@ -88,7 +92,14 @@ async def _probe(address: str | None) -> ConnectionLog:
         return log
     host, _, port = address.rpartition(":")
     with log_connections(log), suppress(OSError, ValueError, OverflowError):
-        async with asyncio.timeout(ROUTED_TIMEOUT_S if current_route() else TIMEOUT_S):
-            _, writer = await open_streams(host, int(port), certificate_reading_context())
-            writer.transport.abort()
+        async with asyncio.timeout(TIMEOUT_S if current_route() else CONNECT_TIMEOUT_S):
+            sock = await open_socket(host, int(port))
+        transport, _ = await asyncio.get_running_loop().create_connection(
+            asyncio.Protocol,
+            sock=sock,
+            ssl=certificate_reading_context(),
+            server_hostname=host.strip("[]"),
+            ssl_handshake_timeout=TIMEOUT_S,
+        )
+        transport.abort()
     return log

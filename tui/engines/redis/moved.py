@@ -16,7 +16,9 @@ from cluster.values.members import MemberState, NodeId
 from tui.engines.addresses import format_address
 from tui.engines.moved import MovedMember, describe_moves, reached_ip
 from tui.engines.redis.client import RedisServer
+from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.reachability import RedisEndpoint
+from tui.view.format import joined
 
 _LOST_CONTACT: Final = ("masters-isolated", "no-majority", "minority-master", "check-bus")
 """The endings of the subcodes for running nodes that don't hear from each other."""
@@ -33,15 +35,27 @@ def explain_moved_nodes(
         return findings
     host, _, port = moved[0].responds_at.rpartition(":")
     meet = f"run CLUSTER MEET {host.strip('[]')} {port} on the other nodes"
+    step, first_step, short_step = meet, meet, "run CLUSTER MEET"
+    if fuller := _replicas_with_more_keys(servers):
+        first_step = short_step = f"copy the files of {joined(fuller, len(fuller))} first"
+        step = f"{first_step}, because a sync deletes the keys that a master lacks, and then {meet}"
     explained = replace(
         alarm,
         cause=f"{alarm.cause}; {describe_moves(moved)}",
         short_cause="addresses differ from the member list",
-        next_step=f"if the addresses have changed, {meet}; otherwise, {alarm.next_step}",
-        first_step=meet,
-        short_step="run CLUSTER MEET",
+        next_step=f"if the addresses have changed, {step}; otherwise, {alarm.next_step}",
+        first_step=first_step,
+        short_step=short_step,
     )
     return tuple(explained if each is alarm else each for each in findings)
+
+
+def _replicas_with_more_keys(servers: Sequence[RedisServer]) -> list[NodeId]:
+    """Return the addresses of the replicas that might lose keys when they find their masters."""
+    counts = {s.id: keys.count for s in servers if (keys := parse_key_count(s.info, 0)) is not None}
+    replicas = (server for server in servers if server.own_entry.master)
+    fuller = (r for r in replicas if counts.get(r.id, 1) > counts.get(r.own_entry.master, 0))
+    return sorted(NodeId(replica.address) for replica in fuller)
 
 
 def _find_moved_nodes(

@@ -35,7 +35,7 @@ from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.parts import paint_master_symbol, state_glyph
-from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.ring_state import master_role_name, ring_state
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import master_label_of
 from tui.status.state.agreement import MemberViews, is_live, is_node_monitored, member_agreement
@@ -254,7 +254,7 @@ def _applicable_columns(members: MemberRows, width: int) -> Iterator[_Column]:
     elif count > 1:
         yield _Column("seen alive by", _seen_alive_by_cell, "matrix")
     if members.has_masters:
-        yield _Column("master", _master_cell, None, False)
+        yield _Column(master_role_name(members.scene), _master_cell, None, False)
     if members.replicas and engine_info(view) is None:
         yield _Column("replicas", _replica_count_cell, "ring")
     if view.observed.processes and view.observed.rings:  # The picture has the shares of the ring.
