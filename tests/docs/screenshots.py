@@ -2,13 +2,13 @@
 
 The product's own painters draw each screen. Most screens show a seeded simulation, which follows the
 steps of docs/getting-started.md or the scenario of a concept page. The README's animation, the slide
-and the Elixir screens show recordings of real nodes. The screenshots of Cassandra and CouchDB need
-those servers, so this command leaves them unchanged.
+and `elixir.svg` show recordings of real nodes. The picture of `mix` runs real nodes, so it needs Elixir.
 """
 
 from __future__ import annotations
 
 import asyncio
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -33,6 +33,7 @@ from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
 from talk.site.manual import SCENARIO
+from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
@@ -41,7 +42,6 @@ from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
 from tui.names import TABS_BY_NAME, ScreenName
 from tui.recording.live_buffer import LiveBuffer
-from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
@@ -158,16 +158,6 @@ def comparison() -> CompareState:
     return CompareState(found={schedule: compare.build_comparison(schedule, SEED, 0, rows)})
 
 
-def elixir_scene() -> Scene:
-    """Return the dashboard state for a recorded Elixir cluster in which one node was killed and
-    restarted.
-    """
-    with Recording(ELIXIR_RECORDING) as recording:
-        begin, end, marks = recording.begin_us, recording.end_us, tuple(recording.marks)
-        line = TimelineStatus(begin, end, live=True, following=True, marks=marks)
-        return Scene(recording.view_at(end), end, source="shop", foreign=True, line=line)
-
-
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
@@ -197,7 +187,13 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "metrics", "plots", cluster.scene()
     yield "node", "node", cluster.scene(VICTIM)
     yield "compare", "compare", replace(cluster.scene(), compare=comparison())
-    yield "elixir", "home", elixir_scene()
+    yield "elixir", "home", final_scene(ELIXIR_RECORDING)
+    yield "cassandra", "home", asyncio.run(cassandra_scene())
+    yield "couchdb", "home", asyncio.run(couchdb_scene())
+    if shutil.which("mix"):
+        yield "mix", "home", mix_scene()
+    else:
+        print("Keeping mix.svg, because Elixir is not installed")
 
     cluster.step_through_write(deliveries=2)
     yield "step", "flow", cluster.scene()

@@ -57,6 +57,8 @@ Don't parse messages, because their wording can change. To fix a reported proble
 ## Exit statuses
 """
 EXIT_NOTES = """
+`talk --check` [uses 2 and 3 differently](../talk.md#check-the-claims): 2 for a step that failed, and 3 for an error in the deck.
+
 An injected fault makes `status` exit with 1 only if the fault causes a problem.
 
 Closing a pipe doesn't change the exit status, so `status` reports the same result when you pipe it to `head -1`.

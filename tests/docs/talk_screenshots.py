@@ -66,4 +66,5 @@ async def lesson_frame() -> Frame:
 
 async def talk_frames() -> dict[str, Frame]:
     steps = await slide_frames()
-    return {"slide": steps[-2], "lesson": await lesson_frame()}
+    during_split = [frame for frame in steps if "SPLIT" in "".join(frame.lines())]
+    return {"slide": during_split[-1], "lesson": await lesson_frame()}

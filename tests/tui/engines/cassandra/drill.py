@@ -17,11 +17,8 @@ from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.cassandra.cql import ALL, APP, ONE, QUORUM, execute, read_tables
 from tests.tui.engines.cassandra.recorded import write_case
 from tests.tui.engines.cassandra.servers import Servers, host
-from tests.tui.engines.watcher import Watcher, now, watching
+from tests.tui.engines.watcher import Watcher, watching
 from tui.engines.cassandra.connection import QueryError
-from tui.export.files import render_animated_svg
-from tui.scene import Scene
-from tui.screens.registry import paint_screen
 from tui.sources.polled import open_adapter, read_cluster
 from tui.view.murmur3 import cassandra_token
 from tui.view.ring_ranges import owners_of, ownership_fractions, range_index_at
@@ -29,7 +26,7 @@ from tui.view.ring_ranges import owners_of, ownership_fractions, range_index_at
 UNAVAILABLE = 0x1000
 TIMEOUTS = (0x1100, 0x1200)
 WITHIN_S = 180
-SCREENSHOT = Path(__file__).parents[4] / "docs" / "images" / "cassandra.svg"
+
 KEYS = [f"{'größe-' * (number % 7)}{number}é" for number in range(1_000)]
 """Partition keys of many lengths. They contain non-ASCII bytes, which Cassandra hashes differently
 from standard Murmur3.
@@ -51,12 +48,6 @@ class Drill:
     async def record(self, name: str, *numbers: int) -> None:
         if os.environ.get("RECORD_CASSANDRA"):
             write_case(name, await read_tables(self.servers, numbers or self.servers.processes))
-
-    def take_screenshot(self, watcher: Watcher) -> None:
-        if os.environ.get("RECORD_CASSANDRA"):
-            scene = Scene(watcher.take(), now(), source=f"cassandra://{host(1)}", foreign=True)
-            image = render_animated_svg([(0.0, paint_screen("home", scene, 120, 36))], "dark")
-            SCREENSHOT.write_text(image, "utf-8")
 
     async def write(self, prefix: str) -> None:
         """Write some keys at QUORUM. The inserts are idempotent, so a timeout is retried."""
@@ -159,7 +150,6 @@ class Drill:
                 "down", lambda: watcher.agreed(host(3)) is MemberState.DEAD, WITHIN_S
             )
             await self.record("two-down", 1, 2)
-            self.take_screenshot(watcher)
             await self._compare_unavailable(watcher, {host(3), host(4)})
             assert finding.first_step == f"resume or restart {host(3)}, and start {host(4)}"
             servers.processes[3].send_signal(signal.SIGCONT)

@@ -1,0 +1,69 @@
+"""Builds the scenes of external systems and of `mix` for `tests.docs.screenshots`.
+
+Cassandra and CouchDB are the tests' mock servers, which return the recorded replies of real nodes.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.tui.engines.cassandra.recorded import Recorded
+from tests.tui.engines.couchdb.fake import C4, PASSWORD, fake_cluster
+from tests.tui.engines.couchdb.inspector import alarms, inspecting
+from tui.recording.reader import Recording
+from tui.recording.rec_format import TimelineStatus
+from tui.scene import Scene
+
+ROOT: Final = Path(__file__).parents[2]
+MIX_CHECK: Final = (
+    "mix tests/cli/mix/shop --workload tests/cli/mix/shop/workload.exs --check --timeout 8 "
+    "--inject 3 partition n3 --inject 13 heal"
+)
+
+
+def final_scene(path: Path) -> Scene:
+    """Return the dashboard's state at the end of a recording of Elixir nodes."""
+    with Recording(path) as recording:
+        begin, end, marks = recording.begin_us, recording.end_us, tuple(recording.marks)
+        line = TimelineStatus(begin, end, live=True, following=True, marks=marks)
+        return Scene(recording.view_at(end), end, source="shop", foreign=True, line=line)
+
+
+def mix_scene() -> Scene:
+    """Split and heal three real nodes of an application that loses writes in that case."""
+    print("Running `mix --check`, which is expected to report lost writes", flush=True)
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory, "shop.rec")
+        command = [sys.executable, "masterless.py", *MIX_CHECK.split(), "--record", str(path)]
+        # The failed check keeps its logs in TMPDIR.
+        environment = {**os.environ, "TMPDIR": directory}
+        subprocess.run(command, cwd=ROOT, env=environment, check=False)
+        return final_scene(path)
+
+
+async def cassandra_scene() -> Scene:
+    with pytest.MonkeyPatch.context() as patch:
+        cluster = Recorded(patch, "two-down")
+        try:
+            seen = await cluster.look(seconds=30)
+        finally:
+            await cluster.close()
+    return Scene(seen.view, seen.poll.at, source="cassandra", foreign=True)
+
+
+async def couchdb_scene() -> Scene:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("COUCHDB_PASSWORD", PASSWORD)
+        async with fake_cluster() as cluster, inspecting(cluster.address(), 0.5) as inspector:
+            await inspector.settled()
+            await cluster.kill(C4)
+            await inspector.until(alarms)
+            seen = await inspector.settled()
+    return Scene(seen.view, seen.poll.at, source="couchdb", foreign=True)
