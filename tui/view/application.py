@@ -26,7 +26,7 @@ class TrackedMessage(Struct, frozen=True, array_like=True, gc=False):
     """Time at which a held message was delivered or lost."""
     answer: Answer = "none"
     abandoned_at: int = 0
-    """Time at which a call ended without a reply. A reply can still follow."""
+    """Time at which a call was reported as unanswered. A reply can still follow."""
     reply_id: int = 0
     """The ID of the reply or the `DOWN` message that ended a call."""
 

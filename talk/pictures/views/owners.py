@@ -25,7 +25,9 @@ NODE_WIDTH_MAX: Final = 10
 FIGURE_WIDTH: Final = 17
 
 
-def paint_owners(scene: Scene, width: int, height: int, *, earlier_ring: RingTable | None = None) -> Frame:
+def paint_owners(
+    scene: Scene, width: int, height: int, *, earlier_ring: RingTable | None = None
+) -> Frame:
     """Draw which node has which partitions, and what has changed since `earlier_ring`."""
     frame, ring = Frame(width, height), ring_state(scene).table
     owned = partitions_by_node(ring) if ring is not None else {}
@@ -38,7 +40,9 @@ def paint_owners(scene: Scene, width: int, height: int, *, earlier_ring: RingTab
     left = max(0, width - node_width - ring.partitions - FIGURE_WIDTH - 2) // 2
     top = (height - 2 - pitch * len(owned)) // 2
     row = Box(left + node_width + 1, top + 1, ring.partitions, 3 if pitch == 3 else 1)
-    heading = f"The ring, unrolled: {ring.partitions} partitions × {counted(ring.replicas, 'owner')}"
+    heading = (
+        f"The ring, unrolled: {ring.partitions} partitions × {counted(ring.replicas, 'owner')}"
+    )
     paint_centred(frame, row, top, heading, "title", bold=True)
     moved = 0
     for name, partitions in owned.items():

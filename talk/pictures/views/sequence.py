@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from talk.pictures.tiles import paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.glyphs import SETS

@@ -66,7 +66,7 @@ ENTRIES: Final = (
     E(("some were", "(held)", "(lost)", "(late)"),
       "A split holds messages back. They arrive late if it heals in time, and are lost if the connection ends first.",
       screens=_TRAFFIC),
-    E(("no reply", "unanswered"), "The call ended without a reply. If the request was delivered, it might still take effect.",
+    E(("no reply", "unanswered"), "The call ended, or has waited 5 s, without a reply. If the request was delivered, it might still take effect.",
       screens=_TRAFFIC),
     E(("exit :kill",), "An exit signal that can't be trapped. By default, :global sends it to one of two processes with the same name.",
       screens=_TRAFFIC),

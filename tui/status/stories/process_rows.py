@@ -67,8 +67,7 @@ def exchange_rows(
     if reply is not None:
         row = message_row(reply, text_of)
         if tracked.abandoned_at and reply.message.kind == "reply" and not reply.problem:
-            labels = (*(f"{label}, too late" for label in row.labels), "too late")
-            row = replace(row, labels=labels, role="warn")
+            row = replace(row, role="warn")
         rows.append(row)
     return rows
 

@@ -55,7 +55,7 @@ def latest_fault_time(view: ClusterView) -> int:
 def process_story(view: ClusterView, name: ProcessName, text_of: MessageText) -> list[StoryStep]:
     """Return the last messages of a name's processes, their starts and ends, and the faults."""
     lives = [life for life in view.application.lives if life.name == name][-_LIVES_MAX:]
-    ends = [end for end in ends_since(view, 0) if end.life.name == name and end.life in lives]
+    ends = [end for end in ends_since(view, 0) if end.life in lives]
     running = [p for p in view.observed.processes if (p.registry, p.name) == name]
     running += [life.process for life in lives if not life.node_stopped_at]
     pids = {(process.node, process.process) for process in running if process.process}
