@@ -95,7 +95,7 @@ def _time_labels(scene: Scene, rows: Sequence[SequenceRow]) -> tuple[str, ...]:
     for row, following in zip_longest(rows, rows[1:]):
         label = format_clock(scene, row.fact.at, 0)
         if fault_at and abs(row.fact.at - fault_at) < _OFFSET_MAX_US:
-            label = f"{(row.fact.at - fault_at) / 1e6:+.1f} s"
+            label = f"{(row.fact.at - fault_at) / 1e6:+z.1f} s"
         if following is not None and following.fact.at < row.fact.at:
             label = previous  # A prompt reply is drawn with its call, and has its latency.
         labels.append(("" if label == previous else label).rjust(_TIME_WIDTH) + " ")
