@@ -47,7 +47,8 @@ class LagTracker:
             unreached.pop()  # A new leader can have a shorter log.
         if len(unreached) == READINGS_MAX:
             del unreached[READINGS_MAX // 2]
-        unreached.append(leader)
+        if not unreached or unreached[-1] != leader:
+            unreached.append(leader)
         # A replica that lags by about the window must not raise and end an alarm in every poll.
         allowed_us = REPLICATION_WINDOW_US // 2 if self.state == "behind" else REPLICATION_WINDOW_US
         while unreached and unreached[0].position <= replica.position:

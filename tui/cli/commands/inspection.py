@@ -106,7 +106,7 @@ def add_inspection_commands(commands: Commands) -> None:
         type=_parse_node_names,
         action="extend",
         metavar="NODE[,NODE]",
-        help="Show what would fail if these nodes stopped, and exit with 1 unless nothing would",
+        help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 unless nothing would",
     )
     command.add_flag("--strict", "Also exit with 1 if anything is unverified")
     command.epilog = STATUS_ENDS

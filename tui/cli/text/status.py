@@ -164,6 +164,7 @@ def _footer_lines(report: Status) -> list[str]:
         lines.append(f"ring {ring.digest}: {parts}, {counted(ring.n, 'owner')} each")
     if report.without is None:
         lines += [f"Warning: {each.text}." for each in report.notices if each.word == "caveat"]
+        lines += [f"{text}." for text in report.assumptions if report.fine]
     lines += [f"{node.name}: {node.refusal}." for node in report.nodes if node.refusal]
     if report.architecture is not None:
         lines += [f"{each.text}." for each in report.reasons if each.cause and each.next_step]

@@ -355,7 +355,9 @@ def build_status(view: ClusterView, now: int) -> Status:
         unverified=_skipped_check_statuses(assessment.unverified),
         single_points_of_failure=list(tolerance.single_points),
         operations=list(tolerance.operations),
-        assumptions=[c.text for c in assessment.evidence.caveats if c.kind == "assumption"],
+        assumptions=[
+            c.text for c in assessment.evidence.caveats if c.kind == "assumption" and not c.nodes
+        ],
     )
 
 

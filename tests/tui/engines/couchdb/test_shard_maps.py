@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard_map
+from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, RECORDED, Document, shard_map
 from tui.engines.couchdb.copies import (
     COUNT_GRACE_US,
     ReplicaState,
@@ -80,3 +80,21 @@ def test_illegal_document_ids_are_rejected() -> None:
     ]
     assert [id_ for id_ in ids if not plain(id_)] == ids[:6]
     assert [id_ for id_ in ids if not partitioned(id_)] == ids[:3]
+
+
+def test_the_quorum_follows_the_range_that_couchdb_counts() -> None:
+    low, high, three = "00000000-bfffffff", "c0000000-ffffffff", [C1, C2, C3]
+    for extended, quorum in ((low, 2), (high, 3)):
+        ranges = {low: three, high: three} | {extended: [*three, C4]}
+        assert to_ring_layout(parsed(shard_map("shop", ranges)).placement).quorum == quorum
+
+
+def test_a_copy_that_lacks_updates_is_undecided_until_it_receives_writes() -> None:
+    tracker, shard = ReplicaTracker(), Shard("shop", ".1", "00000000-ffffffff")
+    plan = {shard: dict.fromkeys((C1, C2), (shard.range,))}
+    ahead = ReplicaState("a", documents=5, update_seq=90, last_change=90, received={"b": 99})
+    for at, sequence, undecided in ((1, 5, {C2}), (2, 5, {C2}), (3, 90, set())):
+        readings = {shard: {C1: ahead, C2: ReplicaState("b", 5, sequence, sequence, {"a": 5})}}
+        assert tracker.most_uneven_shards(readings) == [shard] * (at == 1)
+        tracker.record_shard_reads(plan, readings, at)
+        assert tracker.undecided_nodes == undecided

@@ -13,6 +13,7 @@ from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part
 from tui.engines.etcd.client import RANGE, STATUS
 from tui.engines.poll import Poll
+from tui.status.state.requirements import replicas_in_state
 
 
 @pytest.fixture
@@ -60,3 +61,23 @@ async def test_rejected_read_is_a_skipped_check(cluster: Recorded) -> None:
     (check,) = (await poll_of(cluster)).skipped_checks
     assert check.nodes == ("n2",)
     assert "something new" in check.reason
+
+
+@pytest.mark.parametrize(
+    ("address", "index", "revision", "state", "names"),
+    [
+        (AT_N3, 9, 1, "diverged", ["n3"]),
+        (AT_N2, 9, 7, "diverged", ["n2"]),
+        (AT_N3, 8, 1, "behind", ["n3"]),
+        (AT_N3, 9, 2, "current", ["n1", "n2", "n3"]),
+    ],
+)
+async def test_members_are_compared_by_index_and_revision(
+    cluster: Recorded, address: str, index: int, revision: int, state, names: list[str]
+) -> None:
+    text = cluster.answers[address][STATUS].replace('"revision":"2"', f'"revision":"{revision}"')
+    cluster.answers[address][STATUS] = text.replace('Index":"9"', f'Index":"{index}"')
+    await cluster.look(7, 1)
+    seen = cluster.observations[-1]
+    assert sorted(each.node for each in replicas_in_state(seen.poll.evidence, state)) == names
+    assert seen.status.fine == (state == "current")

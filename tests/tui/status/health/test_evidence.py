@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.runtime import clock
-from cluster.values.evidence import Evidence, Requirement
+from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import RecoveryStage, RingLayout, SkippedCheck, SystemTraits
@@ -190,3 +190,67 @@ def test_a_narrow_verdict_names_the_failed_node(width: int) -> None:
     result = poll(read=(A, B), findings=(alarm,))
     view = fold(ClusterView(), PollDiffer(1).diff(result))
     assert C in brief_verdict(view, result.at, width).text[:width]
+
+
+def with_replica(replica: Replica, **changes: Any) -> Poll:
+    return poll(evidence=Evidence(NAMES, (replace(QUORUM, replicas=(replica,), **changes),)))
+
+
+@pytest.mark.parametrize(
+    ("replica", "alarms", "without_b", "without_c", "is_awaited"),
+    [
+        (Replica(C, "follower", "current"), [], "safe", "safe", False),
+        (Replica(C, "follower", "behind"), ["replica-behind"], "fails", "safe", True),
+        (Replica(C, "follower", "behind", is_recovering=True), [], "fails", "safe", True),
+        (Replica(C, "follower", "diverged"), ["replica-diverged"], "fails", "unknown", True),
+        (Replica(C, "follower", "unknown"), [], "unknown", "unknown", False),
+    ],
+)
+def test_only_a_current_replica_counts(run, replica, alarms, without_b, without_c, is_awaited):
+    result = with_replica(replica)
+    assert [each["subcode"] for each in run(result)[1]["reasons"]] == alarms
+    assert run(result, "--without", B)[1]["without"]["outcome"] == without_b
+    assert run(result, "--without", C)[1]["without"]["outcome"] == without_c
+    assert run(result, "--wait", "0.01")[0] == is_awaited
+    tone = brief_verdict(fold(ClusterView(), PollDiffer(1).diff(result)), result.at, 80).tone
+    assert (tone == "good") == (replica.state == "current")
+
+
+def test_a_merging_quorum_that_needs_an_outdated_replica_is_unknown(run) -> None:
+    result = with_replica(Replica(C, "peer", "behind", is_recovering=True), merges_reads=True)
+    assert run(result, "--without", B)[1]["without"]["outcome"] == "unknown"
+    assert run(result, "--without", C)[1]["without"]["outcome"] == "safe"
+
+
+def test_stopping_the_node_that_blocks_writes_is_safe(run) -> None:
+    alarm = Finding("writes-refused", "Writes are blocked", nodes=(C,))
+    result = poll(Requirement("data", "writes", NAMES, blockers=(C,)), findings=(alarm,))
+    assert [run(result, "--without", name)[0] for name in (B, C)] == [1, 0]
+
+
+def test_warnings_leave_the_exit_status_unchanged(run) -> None:
+    caveats = Caveat("assumption", "Equal"), Caveat("no-persistence", "Volatile", (C,))
+    result = poll(evidence=Evidence(NAMES, (QUORUM,), caveats=caveats))
+    code, report = run(result, "--strict")
+    assert (code, report["assumptions"]) == (0, ["Equal"])
+    for name, expected in ((B, ["Equal"]), (C, ["Equal", "Volatile"])):
+        code, report = run(result, "--strict", "--without", name)
+        assert (code, report["without"]["warnings"]) == (0, expected)
+
+
+@pytest.mark.parametrize(
+    ("hosts", "query", "stopped", "at_risk"),
+    [
+        (("x.lan", "x.lan", "y.lan"), "x", [A, B], [[A, B]]),
+        (("fd::1", "fd::2", "fd::2"), "[fd::1]", [A], [[B, C]]),
+        (("x", "y", "z"), "pod-c3", [C], []),
+        (("localhost", "127.0.0.1", "127.0.0.1"), "localhost", [A, B, C], []),
+    ],
+)
+def test_a_host_is_a_unit_of_failure(run, hosts, query, stopped, at_risk) -> None:
+    places = tuple(Location(n, host, (f"pod-{n}",)) for n, host in zip(NAMES, hosts, strict=True))
+    result = poll(evidence=Evidence(NAMES, (QUORUM,), locations=places))
+    code, report = run(result, "--strict")
+    assert code == 0
+    assert [n["nodes"] for n in report["notices"] if n["word"] == "shared-host"] == at_risk
+    assert run(result, "--without", query)[1]["without"]["nodes"] == stopped

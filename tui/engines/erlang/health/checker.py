@@ -34,6 +34,7 @@ from tui.engines.erlang.health import mnesia as erlang_mnesia
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import build_health_evidence
 from tui.engines.erlang.rabbitmq.health import check_metadata_locks, find_broker_problems
+from tui.engines.erlang.rabbitmq.positions import PositionTracker
 from tui.engines.erlang.readers.global_locks import find_stuck_locks
 from tui.engines.erlang.readers.limits import find_resources_near_limit
 from tui.engines.erlang.readers.processes import (
@@ -80,6 +81,7 @@ class ErlangHealthChecker:
 
     def __init__(self) -> None:
         self._tracker = FindingDebouncer()
+        self.positions = PositionTracker()
         self.broker_evidence: Evidence | None = None
         """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
 
@@ -106,7 +108,8 @@ class ErlangHealthChecker:
         brokers = {name: state for name, state in states.items() if state.broker}
         others = {name: state for name, state in states.items() if not state.broker}
         cluster = BrokerCluster(states, unreachable)
-        self.broker_evidence = build_health_evidence(cluster) if brokers else None
+        self.positions.update(cluster)
+        self.broker_evidence = build_health_evidence(cluster, self.positions) if brokers else None
         broker_problems = tuple(find_broker_problems(cluster))
         candidates = (
             *broker_problems,

@@ -91,11 +91,14 @@ class BrokerCluster:
     def _availability_among(
         self, replicas: ReplicaSet, peers: frozenset[NodeId]
     ) -> QueueAvailability:
-        impaired = {
+        impaired: dict[NodeId, str] = {
             name: impairment
             for name in replicas.members & self.brokers.keys()
             if (impairment := self.brokers[name].impaired.get(replicas.raft_name))
         }
+        if leader := self.brokers.get(replicas.leader):
+            for name in leader.non_voters.get(replicas.raft_name, ()):
+                impaired.setdefault(name, "non-voting")
         if replicas.kind == "stream":
             # The other replicas of a stream stop while it has no writer, and return with it.
             has_writer = replicas.leader in peers and replicas.leader not in impaired

@@ -7,12 +7,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.evidence import Evidence, Requirement, RequirementKind
+from cluster.values.evidence import Caveat, Evidence, Requirement, RequirementKind
 from cluster.values.members import NOBODY
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.positions import PositionTracker
 from tui.engines.erlang.rabbitmq.state import ReplicaSet
 
 NAMED_QUEUES_MAX: Final = 2
+_DISPOSABLE: Final = Caveat(
+    "assumption",
+    "Clients are assumed to recreate their exclusive queues and transient auto-delete queues, and "
+    "replicas at the same position are assumed to have the same messages",
+)
+_IN_MEMORY: Final = "A transient queue and its messages are deleted when its broker stops"
 
 
 def format_replica_sets(replica_sets: Sequence[ReplicaSet]) -> str:
@@ -26,24 +33,35 @@ def format_replica_sets(replica_sets: Sequence[ReplicaSet]) -> str:
     return f"{', '.join(labels)} and {remaining:,} more" if remaining else " and ".join(labels)
 
 
-def build_health_evidence(cluster: BrokerCluster) -> Evidence:
+def build_health_evidence(cluster: BrokerCluster, positions: PositionTracker) -> Evidence:
     """Return the members of the cluster and its requirements. Queues that have the same
     requirement share one entry.
     """
     groups: dict[Requirement, list[ReplicaSet]] = {}
-    for replicas, usable, needed, _ in cluster.queue_availability:
+    for queue in cluster.queue_availability:
+        replicas, usable, needed, _ = queue
         kind: RequirementKind = "data" if replicas.name else "quorum"
         leader = replicas.leader if replicas.leader in usable and len(usable) > 1 else NOBODY
-        key = Requirement(kind, replicas.kind, tuple(sorted(usable)), needed, leader=leader)
+        key = Requirement(
+            kind,
+            replicas.kind,
+            tuple(sorted(usable)),
+            needed,
+            leader=leader,
+            notes=(_IN_MEMORY,) if replicas.kind == "transient queue" else (),
+            replicas=tuple(positions.replicas_of(cluster, queue)),
+        )
         groups.setdefault(key, []).append(replicas)
-    requirements = (
-        replace(key, subject=f"{'' if key.kind == 'data' else 'the '}{format_replica_sets(sets)}")
-        for key, sets in groups.items()
-    )
+    requirements: list[Requirement] = []
+    for key, sets in groups.items():
+        subject = f"{'' if key.kind == 'data' else 'the '}{format_replica_sets(sets)}"
+        copies = tuple(replace(each, subject=subject) for each in key.replicas)
+        requirements.append(replace(key, subject=subject, replicas=copies))
     return Evidence(
         tuple(sorted(cluster.members)),
         (*requirements, *dict.fromkeys(_broker_requirements(cluster))),
         "publishers and consumers",
+        caveats=(_DISPOSABLE,),
     )
 
 
@@ -53,17 +71,22 @@ def _broker_requirements(cluster: BrokerCluster) -> Iterator[Requirement]:
     running = tuple(sorted(max(sides, key=len, default=())))
     refusing = {n for n, b in cluster.brokers.items() if b.in_maintenance or b.closed_ports}
     yield Requirement("data", "client connections", tuple(n for n in running if n not in refusing))
+    alarms = {alarm for name in cluster.serving for alarm in cluster.brokers[name].alarms}
+    if blockers := {alarm.node for alarm in alarms if alarm.resource in ("memory", "disk")}:
+        # The other brokers clear the alarms of a broker that stops.
+        yield Requirement("data", "publishing", running, blockers=tuple(sorted(blockers)))
+    # Partition handling counts the connected Erlang nodes, even those whose broker is stopped.
+    linked = {n for name in running if name in cluster.nodes for n in cluster.nodes[name].connected}
+    alive = tuple(sorted((linked & cluster.members - cluster.unreachable.hung).union(running)))
     for name in cluster.serving:
         broker = cluster.brokers[name]
-        if any(alarm.resource in ("memory", "disk") for alarm in broker.alarms):
-            yield Requirement("data", "publishing", ())
         if broker.store == "migrating":
             yield Requirement("operation", "the migration to Khepri", running, len(running))
         if broker.partition_handling == "pause_minority":
             majority = len(cluster.members) // 2 + 1
-            yield Requirement("quorum", "the majority for pause_minority", running, majority)
+            yield Requirement("quorum", "the majority for pause_minority", alive, majority)
         if preferred := broker.preferred_nodes & cluster.members:
-            nodes = tuple(sorted(preferred.intersection(running)))
+            nodes = tuple(sorted(preferred.intersection(alive)))
             yield Requirement("quorum", "the nodes for pause_if_all_down", nodes)
         recovering = {
             raft for raft, why in broker.impaired.items() if why in ("recovering", "joining")

@@ -36,6 +36,14 @@ _CLASSIC: Final[Term] = [
         [((_NAME, _PROCESS, _MIRRORS, _SYNCHRONIZED, _STATE),)],
     )
 ]
+_IS_AUTO_DELETE: Final = (Atom("element"), 4, _ROW)
+_TRANSIENT: Final[Term] = [
+    (
+        _ROW,
+        [_IS_SHARED, _IS_CLASSIC, (Atom("not"), _DURABLE), (Atom("not"), _IS_AUTO_DELETE)],
+        [((_NAME, Atom("transient"), _PROCESS, _MIRRORS, _SYNCHRONIZED, _STATE),)],
+    )
+]
 _STREAM_IDS: Final[Term] = [
     (
         _ROW,
@@ -54,11 +62,13 @@ MNESIA_QUEUES: Final = (
     _ets_select_args("rabbit_durable_queue", _REPLICATED),
     _ets_select_args("rabbit_durable_queue", _CLASSIC),
     _ets_select_args("rabbit_queue", _CLASSIC),
+    _ets_select_args("rabbit_queue", _TRANSIENT),
 )
 """Only `rabbit_queue` has the mirrors, but it omits the queues of a broker that is down."""
 KHEPRI_QUEUES: Final = (
     _ets_select_args("rabbit_khepri_queue", _REPLICATED),
     _ets_select_args("rabbit_khepri_queue", _CLASSIC),
+    _ets_select_args("rabbit_khepri_queue", _TRANSIENT),
 )
 MNESIA_STREAMS: Final = _ets_select_args("rabbit_durable_queue", _STREAM_IDS)
 KHEPRI_STREAMS: Final = _ets_select_args("rabbit_khepri_queue", _STREAM_IDS)
@@ -68,6 +78,12 @@ call has a timeout, because the supervisor can be waiting for another broker.
 """
 REPLICAS_MAX: Final = 2 * QUEUES_MAX
 RAFT_PROCESSES: Final[tuple[Term, ...]] = (Atom("ra_state"), [(_ROW, [], [_ROW])], REPLICAS_MAX)
+RAFT_METRICS: Final[tuple[Term, ...]] = (
+    Atom("ra_metrics"),
+    [((_ROW, _ANY, _ANY, _ANY, _SECOND, Atom("$3"), _ANY), [], [((_ROW, Atom("$3"), _SECOND),)])],
+    REPLICAS_MAX,
+)
+"""Arguments that select each replica's name, last index and commit index before RabbitMQ 3.13."""
 RAFT_GROUPS: Final[tuple[Term, ...]] = (
     Atom("ra_leaderboard"),
     [((name, _ANY, _ANY), [], [Atom("$_")]) for name in (KHEPRI, STREAM_COORDINATOR)],

@@ -7,7 +7,7 @@ from typing import Final
 from cluster.values.members import NOBODY, NodeId
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, Term
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
-from tui.engines.erlang.rabbitmq.state import Impairment, ReplicaSet
+from tui.engines.erlang.rabbitmq.state import Impairment, LogName, LogPosition, ReplicaSet
 from tui.engines.erlang.replies import as_pids, charlist_to_str, node_names
 
 _RAFT_STATES: Final[dict[Term, Impairment | None]] = {
@@ -44,7 +44,12 @@ def _parse_replicas(fields: object) -> ReplicaSet | None:
         case [Pid() as process, mirrors, synchronized, ("live" | "crashed" | "stopped") as state]:
             nodes = node_names([pid.node for pid in (process, *as_pids(synchronized))])
             kind = "mirrored queue" if as_pids(mirrors) else "classic queue"
-            return ReplicaSet(kind, nodes, NodeId(str(process.node)), is_live=state == "live")
+            behind = node_names([pid.node for pid in as_pids(mirrors)]) - nodes
+            leader = NodeId(str(process.node))
+            return ReplicaSet(kind, nodes, leader, is_live=state == "live", unsynchronized=behind)
+        case ["transient", *classic]:
+            queue = _parse_replicas(classic)
+            return queue and queue._replace(kind="transient queue")
         case _:
             return None
 
@@ -114,3 +119,36 @@ def parse_raft_name_and_state(row: object) -> tuple[str, Impairment | None] | No
             return str(name), _RAFT_STATES[state]
         case _:
             return None
+
+
+def parse_log_position(row: object) -> tuple[LogName, LogPosition] | None:
+    """Parse a replica's name and position. Return None if the row is unknown."""
+    match row:
+        case (name, int(written), int(committed), int(snapshot)):
+            return parse_log_position((name, max(written, snapshot), committed))
+        case (Atom() as name, int(written), int(committed)):
+            return str(name), LogPosition(written, committed)
+        case (("resource", bytes(host), "queue", bytes(name)), int(written), int(committed)):
+            # The offset of an empty stream is 0 or -1.
+            return (_decode_text(host), _decode_text(name)), LogPosition(max(written, 0), committed)
+        case _:
+            return None
+
+
+def parse_non_voters(overview: object) -> frozenset[NodeId]:
+    """Return the members that a response to `ra:member_overview` lists as having no vote."""
+    state = overview[1] if isinstance(overview, tuple) and len(overview) > 1 else None
+    members = _map_value(state, "cluster")
+    found: set[NodeId] = set()
+    for server, peer in members.pairs if isinstance(members, Map) else ():
+        if _map_value(_map_value(peer, "voter_status"), "membership") in (
+            "promotable",
+            "non_voter",
+        ):
+            found.add(_node_of_raft_server(server))
+    return frozenset(found)
+
+
+def _map_value(term: object, key: str) -> Term | None:
+    pairs = term.pairs if isinstance(term, Map) else ()
+    return next((value for name, value in pairs if name == key), None)

@@ -11,11 +11,14 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Final, TypeVar
 
+from cluster.runtime import clock
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI, STREAM_COORDINATOR
 from tui.engines.erlang.rabbitmq.queues import (
+    parse_log_position,
+    parse_non_voters,
     parse_queue,
     parse_raft_group,
     parse_raft_name_and_state,
@@ -41,18 +44,23 @@ from tui.engines.erlang.replies import (
 )
 from tui.engines.erlang.rpc.calls import (
     ALARMS_TIMEOUT_MS,
+    NODES,
     CallResult,
     RemoteCall,
     eval_program_call,
     whereis,
 )
-from tui.engines.erlang.rpc.programs import VIRTUAL_HOSTS
+from tui.engines.erlang.rpc.programs import RAFT_POSITIONS, STREAM_POSITIONS, VIRTUAL_HOSTS
 
 FILE_ALARM: Final = "file_descriptor_limit"
 OLDEST: Final = (3, 10)
 NEWEST: Final = (4, 3)
 """The oldest and newest release series whose tables the reader knows."""
 _FIRST_WITH_KHEPRI: Final = (3, 13)
+"""This series also has Raft members without a vote, and counters for the Raft indexes."""
+OVERVIEWS_MAX: Final = 50
+"""Maximum number of Raft leaders on one broker that are asked for their members' roles."""
+OVERVIEW_TIMEOUT_MS: Final = 500
 _PARTITION_HANDLINGS: Final = ("ignore", "autoheal", "pause_minority", "pause_if_all_down")
 _UNKNOWN: Final = "the response is missing or has an unknown form"
 _QUEUES: Final = "RabbitMQ's queues"
@@ -104,6 +112,7 @@ class _BrokerReader:
 
     def __init__(self, node: NodeId, send_calls: CallSender) -> None:
         self._node, self._call = node, send_calls
+        self._series: tuple[int, ...] = ()
         self.skipped: dict[str, str] = {}
 
     def _mark_skipped_unless(
@@ -151,13 +160,52 @@ class _BrokerReader:
         raft_names |= {STREAM_COORDINATOR} if has_streams else set()
         impaired = await self._read_impaired_replicas(raft_names)
         impaired |= await self._read_stopped_streams(streams) if streams else {}
-        return await self._with_alarms_and_listeners(
-            broker._replace(replica_sets=replica_sets, impaired=impaired)
+        broker = broker._replace(replica_sets=replica_sets, impaired=impaired)
+        broker = await self._with_alarms_and_listeners(broker)
+        if not local:
+            return broker
+        broker = broker._replace(non_voters=await self._read_non_voters(local))
+        return await self._with_positions(broker, has_streams=bool(streams))
+
+    async def _with_positions(self, broker: Broker, *, has_streams: bool) -> Broker:
+        """Add the position of each local replica. No replica's process is involved."""
+        at, is_delayed = clock.now(), self._series < _FIRST_WITH_KHEPRI
+        if is_delayed:
+            (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_METRICS)])
+            rows = parse_ets_select_rows(response)
+        else:
+            rows = await self._run_program(RAFT_POSITIONS)
+        positions = self._parse_rows(_REPLICAS, rows, parse_log_position)
+        if has_streams:
+            rows = await self._run_program(STREAM_POSITIONS)
+            positions += self._parse_rows(_STREAMS, rows, parse_log_position)
+        return broker._replace(
+            positions=dict(positions), read_at=at, has_delayed_positions=is_delayed
         )
+
+    async def _run_program(self, program: Term) -> object:
+        response: object = (await self._call([eval_program_call(program, [])]))[0]
+        match response:
+            case ("value", (rows,), _):
+                return rows
+            case _:
+                return None
+
+    async def _read_non_voters(self, local: list[ReplicaSet]) -> dict[str, frozenset[NodeId]]:
+        """Ask the local leaders about their disconnected members, which can't report their role."""
+        led = [each for each in local if each.leader == self._node and each.kind != "stream"]
+        if not led or self._series < _FIRST_WITH_KHEPRI:
+            return {}
+        connected = node_names((await self._call([NODES]))[0]) | {self._node}
+        names = sorted(each.raft_name for each in led if each.members - connected)[:OVERVIEWS_MAX]
+        servers = [(Atom(name), Atom(self._node)) for name in names]
+        calls = [RemoteCall("ra", "member_overview", (s, OVERVIEW_TIMEOUT_MS)) for s in servers]
+        responses = await self._call(calls) if calls else []
+        return dict(zip(names, map(parse_non_voters, responses), strict=True))
 
     async def _read_store_type(self, version: str) -> MetadataStore | None:
         numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.", version)
-        series = tuple(map(int, numbers.groups())) if numbers else ()
+        series = self._series = tuple(map(int, numbers.groups())) if numbers else ()
         known = "masterless knows {}.{} to {}.{}".format(*OLDEST, *NEWEST)
         self._mark_skipped_unless(
             f"RabbitMQ {version or 'of an unknown version'}", OLDEST <= series <= NEWEST, known

@@ -12,13 +12,24 @@ Phase = Literal["running", "starting", "paused", "stopped"]
 MetadataStore = Literal["mnesia", "khepri", "migrating"]
 """The database that holds the cluster's metadata. A migration goes from Mnesia to Khepri."""
 ReplicaKind = Literal[
-    "quorum queue", "stream", "classic queue", "mirrored queue",
+    "quorum queue", "stream", "classic queue", "mirrored queue", "transient queue",
     "metadata store", "stream coordinator",
 ]  # fmt: skip
 Impairment = Literal["stopped", "recovering", "electing", "joining", "non-voting"]
 """The reason why a replica on a running broker doesn't count towards a majority. A joining replica
 becomes a voter when it has caught up. An electing replica has no leader, but can still vote.
 """
+
+
+LogName = str | tuple[str, str]
+"""The name of a Raft process, or the virtual host and the name of a queue."""
+
+
+class LogPosition(NamedTuple):
+    """The last entry that a replica has stored, and the last one that it knows to be committed."""
+
+    written: int
+    committed: int
 
 
 class Alarm(NamedTuple):
@@ -28,7 +39,7 @@ class Alarm(NamedTuple):
 
 
 class ReplicaSet(NamedTuple):
-    """The replicas of a durable queue, or of one of RabbitMQ's own Raft groups."""
+    """The replicas of a queue, or of one of RabbitMQ's own Raft groups."""
 
     kind: ReplicaKind
     members: frozenset[NodeId]
@@ -40,10 +51,12 @@ class ReplicaSet(NamedTuple):
     name: str = ""
     is_live: bool = True
     """False if RabbitMQ has marked a classic or mirrored queue as crashed or stopped."""
+    unsynchronized: frozenset[NodeId] = frozenset()
+    """The mirrors that lack older messages."""
 
     @property
     def needs_majority(self) -> bool:
-        return self.kind not in ("classic queue", "mirrored queue")
+        return self.kind not in ("classic queue", "mirrored queue", "transient queue")
 
 
 class Broker(NamedTuple):
@@ -65,3 +78,11 @@ class Broker(NamedTuple):
     closed_ports: frozenset[int] = frozenset()
     """The client ports whose listeners are stopped or suspended."""
     stopped_virtual_hosts: frozenset[str] = frozenset()
+    positions: Mapping[LogName, LogPosition] = {}
+    """The positions of the local Raft and stream replicas."""
+    read_at: int = 0
+    """The time at which `positions` was read."""
+    has_delayed_positions: bool = False
+    """Whether the Raft positions come from a table that is refreshed only periodically."""
+    non_voters: Mapping[str, frozenset[NodeId]] = {}
+    """The members without a vote, for the groups that this broker leads and that lack a member."""

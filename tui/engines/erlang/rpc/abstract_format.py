@@ -27,6 +27,7 @@ READS: Final = frozenset(
         ("lists", "append", 1), ("lists", "last", 1), ("sys", "get_status", 2),
         ("lists", "zipwith3", 4), ("erlang", "function_exported", 3), ("ets", "select", 2),
         ("rabbit_vhost", "list_names", 0), ("rabbit_vhost_sup_sup", "is_vhost_alive", 1),
+        ("ra_counters", "overview", 0), ("osiris_counters", "overview", 0), ("maps", "to_list", 1),
     }
 )  # fmt: skip
 """The functions that programs can call, either directly or through `lists`."""

@@ -13,6 +13,7 @@ from typing import Final
 
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import APPLICATION_PROGRAMS
+from tui.engines.erlang.rabbitmq.match_specs import REPLICAS_MAX
 from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
@@ -241,8 +242,32 @@ VIRTUAL_HOSTS: Final = build_program(
     ("Some", "Alive"),
 )
 """A program that returns RabbitMQ's virtual hosts, and whether each runs on the local node."""
+
+
+def _counter_program(module: str, keys: list[Constant], fields: tuple[str, ...]) -> Term:
+    """Return a program that lists the name (`$1`) and some counters of each matching process."""
+    counters = Atom("$2")
+    guards = [(Atom("is_map_key"), Atom(field), counters) for field in fields]
+    row = (Atom("$1"), *((Atom("map_get"), Atom(field), counters) for field in fields))
+    match_spec: Constant = [((key, counters), guards, [(row,)]) for key in keys]
+    rows = select_expr(call("maps", "to_list", call(module, "overview")), match_spec)
+    return build_program((("Some", take_expr(rows, REPLICAS_MAX)),), ("Some",))
+
+
+RAFT_POSITIONS: Final = _counter_program(
+    "ra_counters",
+    [(Atom("$1"), Atom("_"))],
+    ("last_written_index", "commit_index", "snapshot_index"),
+)
+STREAM_POSITIONS: Final = _counter_program(
+    "osiris_counters",
+    [(Atom("osiris_writer"), Atom("$1")), (Atom("osiris_replica"), Atom("$1"))],
+    ("offset", "committed_offset"),
+)
 PROGRAMS: Final = (
     VIRTUAL_HOSTS,
+    RAFT_POSITIONS,
+    STREAM_POSITIONS,
     BUSIEST,
     DESCRIBED,
     TABLES,

@@ -77,11 +77,12 @@ def _caveats(poll: PollResult) -> Iterator[Caveat]:
         )
         yield Caveat("assumption", text, names)
     if names := tuple(poll.names_of(masters)):
-        text = (
-            f"Replication is asynchronous, so a crash can lose the last {WINDOW_TEXT} of writes. "
-            "Copies with matching offsets and key counts are assumed to be equal"
-        )
+        text = f"Replication is asynchronous, so a crash can lose the last {WINDOW_TEXT} of writes"
         yield Caveat("assumption", text, names)
+    if any(line.master for line in poll.lines.values()):
+        yield Caveat(
+            "assumption", "Copies with matching offsets and key counts are assumed to be equal"
+        )
 
 
 def _shard_requirements(
@@ -124,7 +125,7 @@ def _shard_requirements(
         writers = own if any(_GOOD_REPLICAS in poll.info_of(id_) for id_ in candidates) else []
         nodes = tuple(poll.names_of((*writers, *linked)))
         subject = f"writes to {slots} ({MIN_REPLICAS})"
-        yield Requirement("data", subject, nodes, minimum + len(writers))
+        yield Requirement("data", subject, nodes, minimum + len(writers), replicas=tuple(copies))
 
 
 def _why_not_electable(poll: PollResult, replica: NodeEntry) -> str:

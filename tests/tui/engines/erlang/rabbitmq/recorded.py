@@ -16,6 +16,7 @@ from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import build_health_evidence
+from tui.engines.erlang.rabbitmq.positions import PositionTracker
 from tui.engines.erlang.rabbitmq.reader import read_broker_and_errors
 from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes, as_list, node_names
 from tui.engines.erlang.rpc import calls
@@ -94,5 +95,10 @@ def findings_for(answers, unreachable=None):
     return diagnose(answers, unreachable or _unreachable(answers))[1]
 
 
-def evidence_for(answers):
-    return build_health_evidence(BrokerCluster(answers, _unreachable(answers)))
+def evidence_for(*polls):
+    """Return the evidence after a series of polls."""
+    positions = PositionTracker()
+    for answers in polls:
+        cluster = BrokerCluster(answers, _unreachable(answers))
+        positions.update(cluster)
+    return build_health_evidence(cluster, positions)

@@ -14,8 +14,10 @@ from tests.tui.engines.erlang.rabbitmq.recorded import (
 )
 from tests.tui.engines.erlang.scenarios import SLOW_SERVER
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
+from tui.engines.erlang.rabbitmq.state import LogPosition
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings
+from tui.status.state.requirements import replicas_in_state, unmet_requirements
 from tui.status.text.finding_text import describe_finding
 
 NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
@@ -103,7 +105,10 @@ async def test_drained_broker_and_blocked_publishers_are_not_usable():
     drained = requirements(await replay("maintenance"))
     assert drained["quorum queue `orders`"] == (2, MQ1, MQ2)
     assert drained["client connections"] == (1, MQ1, MQ2)
-    assert requirements(await replay("alarms"))["publishing"] == (1,)
+    evidence = evidence_for(await replay("alarms"))
+    for stopped, is_blocked in (([], True), ([MQ2], True), ([MQ2, MQ3], False)):
+        unmet = [each.requirement.subject for each in unmet_requirements(evidence, stopped)]
+        assert ("publishing" in unmet) == is_blocked
 
 
 async def test_pause_if_all_down_needs_one_of_its_nodes():
@@ -297,3 +302,35 @@ async def test_unknown_alarm_is_an_alarm():
     answers = await replay("healthy")
     answers[MQ2], _ = await replay_with("healthy", MQ2, "rabbit_alarm", [(Atom("novel"), [])])
     assert summary(answers) == [("other-alarm", MQ2)]
+
+
+@pytest.mark.parametrize("log", [RAFT_NAME, "rabbitmq_metadata", ("/", "events")])
+async def test_replica_that_has_not_stored_old_entries_is_behind(log):
+    first, later = await replay("khepri_healthy"), {}
+    for name, state in first.items():
+        assert log in state.broker.positions
+        positions = {log: LogPosition(written=1 if name == MQ3 else 999, committed=999)}
+        first[name] = with_broker(state, positions=positions, read_at=0)
+        later[name] = with_broker(state, positions=positions, read_at=6_000_000)
+    assert replicas_in_state(evidence_for(first), "behind") == []
+    assert [each.node for each in replicas_in_state(evidence_for(first, later), "behind")] == [MQ3]
+
+
+async def test_pause_minority_counts_nodes_whose_broker_is_stopped():
+    found = requirements(await replay("two_stopped"))
+    assert found["the majority for pause_minority"] == (2, *NAMES)
+
+
+async def test_dead_members_without_a_vote_are_not_needed():
+    last = (await replay("khepri_two_down"))[MQ1]
+    last = with_broker(last, impaired={}, non_voters={RAFT_NAME: frozenset([MQ2, MQ3])})
+    assert requirements({MQ1: last})["quorum queue `orders`"] == (1, MQ1)
+
+
+async def test_transient_queue_needs_its_broker_despite_an_unsynchronized_mirror():
+    leader, mirror = (Pid(Atom(name), 1, 0, 1) for name in (MQ1, MQ2))
+    row = ((*ORDERS[:3], b"mail"), Atom("transient"), leader, [mirror], [], Atom("live"))
+    answers = await replay("healthy")
+    answers[MQ1], _ = await replay_with("healthy", MQ1, "ets:select(rabbit_queue", rows(row))
+    assert requirements(answers)["transient queue `mail`"] == (1, MQ1)
+    assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == [MQ2]

@@ -23,6 +23,7 @@ from tests.tui.engines.erlang.rabbitmq.brokers import (
 from tests.tui.engines.erlang.rabbitmq.recorded import record_node, save
 from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.rabbitmq.reader import read_broker_and_errors
+from tui.status.state.requirements import replicas_in_state
 
 pytestmark = [
     pytest.mark.real,
@@ -43,6 +44,7 @@ PACKETS = (
     "lists:sum([Count || {Node, Port} <- erlang:system_info(dist_ctrl), lists:member(Node, nodes()), "
     "{ok, [{_, Count}]} <- [inet:getstat(Port, [send_cnt])]])"
 )
+APPEND = f"element(1, ra:process_command({{'%2F_orders', {MQ1}}}, rabbit_fifo:make_purge()))"
 STOP_VHOST = (
     '[Row] = ets:lookup(rabbit_vhost_sup_sup, <<"/">>), '
     "supervisor:terminate_child(rabbit_vhost_sup_sup, element(4, Row))"
@@ -78,6 +80,9 @@ async def expect_alarms(brokers, adapter, *subcodes, state=""):
         assert not any("mnesia" in str(finding).lower() for finding in poll.findings)
         found = [f.subcode.removeprefix("rabbitmq-") for f in poll.findings if f.alarm]
         is_recovering = any(each.kind == "operation" for each in poll.evidence.requirements)
+        is_recovering |= any(
+            replica.state != "current" for r in poll.evidence.requirements for replica in r.replicas
+        )
         is_settled = (
             not poll.unsettled and not poll.skipped_checks and (subcodes or not is_recovering)
         )
@@ -111,6 +116,15 @@ async def assert_polling_causes_no_traffic(brokers):
     assert min(excess) < reads / 2, excess
 
 
+async def assert_stalled_replica_is_behind(brokers, adapter, process):
+    """Suspend a process on MQ3 while the quorum queue commits an entry."""
+    await brokers.evaluate(MQ3, f"sys:suspend({process})")
+    assert await brokers.evaluate(MQ1, APPEND) == "ok"
+    poll = await until(adapter, lambda poll: replicas_in_state(poll.evidence, "behind"))
+    assert [each.node for each in replicas_in_state(poll.evidence, "behind")] == [MQ3]
+    await brokers.evaluate(MQ3, f"sys:resume({process})")
+
+
 async def run_advice(brokers, finding):
     command = re.search(r"rabbitmq(ctl|-\w+) -n [^;]*", finding.next_step)
     assert await brokers.run_command(command[0]) == 0
@@ -126,6 +140,7 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
         await run_advice(brokers, await expect("vhost-down"))
         await expect(state="khepri_healthy")
         await assert_polling_causes_no_traffic(brokers)
+        await assert_stalled_replica_is_behind(brokers, adapter, "ra_log_wal")
 
         await brokers.evaluate(MQ2, "rabbit_maintenance:suspend_all_client_listeners()")
         await run_advice(brokers, await expect("listener-closed", state="khepri_suspended"))
@@ -148,6 +163,7 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         await until(adapter, lambda poll: len(poll.rows) == 3)
         await expect(state="healthy")
         await assert_polling_causes_no_traffic(brokers)
+        await assert_stalled_replica_is_behind(brokers, adapter, "'%2F_orders'")
 
         await brokers.evaluate(MQ2, "vm_memory_monitor:set_vm_memory_high_watermark({absolute, 1})")
         await brokers.evaluate(MQ3, "rabbit_disk_monitor:set_disk_free_limit(1 bsl 60)")

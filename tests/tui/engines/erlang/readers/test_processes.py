@@ -66,7 +66,16 @@ def test_programs_call_only_read_only_functions() -> None:
     found = {call for each in PROGRAMS for call in calls(each)}
     assert found == READS
     modules = {"erlang", "ets", "lists", "mnesia", "timer", "proc_lib", "application_controller"}
-    modules |= {"inet", "init", "maps", "sys", "rabbit_vhost", "rabbit_vhost_sup_sup"}
+    modules |= {
+        "inet",
+        "init",
+        "maps",
+        "sys",
+        "rabbit_vhost",
+        "rabbit_vhost_sup_sup",
+        "ra_counters",
+        "osiris_counters",
+    }
     assert {module for module, _, _ in READS} == modules
 
 
