@@ -207,7 +207,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("pg", "which_groups", 1): ((PUBSUB_SCOPE,),),
     ("pg", "get_members", 2): ANYTHING,
     ("erlang", "process_info", 2): _allow_last_argument_in(
-        "message_queue_len", "links", "registered_name", "initial_call", "current_function"
+        "message_queue_len", "links", "registered_name", "initial_call"
     ),
     ("net_kernel", "nodes_info", 0): ANYTHING,
     ("ets", "lookup", 2): _allow_last_argument_in("ring"),

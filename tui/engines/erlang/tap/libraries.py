@@ -33,6 +33,7 @@ LIBRARY_TAGS: Final = {
     "mnesia_locker": "Mnesia",
 }
 """The tags that identify a library even if both processes are unnamed."""
+RESOLVE_FUNCTION: Final = ("global", "resolve_it")
 EXCHANGE_MAX_US: Final = 10 * SECOND
 REORDERING_US: Final = SECOND // 10
 """Time by which the proxies of two links can disagree about the order of a node's messages."""
@@ -45,14 +46,9 @@ class LibraryLabeller:
 
     def label(self, message: Sighting, sender: Identity, receiver: Identity) -> str:
         """Return a message's library, or an empty string. Messages must be passed in order."""
-        signal, stream = message.signal, message.stream
+        signal = message.signal
         tag = tuple_items(signal.content)[:1]
-        if signal.receiver == NAME_SERVER and tag == ("exchange",):
-            peers = self._resolving_until.setdefault(stream.receiver, {})
-            peers[stream.sender] = message.at + EXCHANGE_MAX_US
-        elif signal.receiver == NAME_SERVER and tag == ("resolved",):
-            peers = self._resolving_until.setdefault(stream.sender, {})
-            peers[stream.receiver] = message.at + REORDERING_US
+        self._track_resolution(message)
         if self._is_conflict_kill(message, sender, receiver):
             return GLOBAL
         if signal.topic is not None:
@@ -64,15 +60,30 @@ class LibraryLabeller:
             sender.local_name, sender.module, receiver.local_name, receiver.module, called
         )
 
+    def _track_resolution(self, message: Sighting) -> None:
+        """A node resolves conflicts from the message `exchange` until its answer `resolved`, and
+        during a remote call with which another node delegates a conflict.
+        """
+        signal, stream = message.signal, message.stream
+        request = tuple_items(signal.content)[:1] if signal.receiver == NAME_SERVER else ()
+        answered = message.call.signal.function if message.call else None
+        if request == ("exchange",) or signal.function == RESOLVE_FUNCTION:
+            peers = self._resolving_until.setdefault(stream.receiver, {})
+            peers[stream.sender] = message.at + EXCHANGE_MAX_US
+        elif request == ("resolved",) or answered == RESOLVE_FUNCTION:
+            peers = self._resolving_until.setdefault(stream.sender, {})
+            peers[stream.receiver] = message.at + REORDERING_US
+
     def _is_conflict_kill(self, message: Sighting, sender: Identity, receiver: Identity) -> bool:
         """Return whether a message is the signal with which `:global` ends a duplicate.
 
-        Its sender is a temporary process, which exists from the message `exchange` until the answer
-        `resolved`, and has ended before it can be looked up.
+        Its sender is a temporary process, which has ended before it can be looked up.
         """
         if message.signal.action != "exit" or message.signal.content != "kill":
             return False
-        if receiver.registry != GLOBAL or sender.local_name or sender.cluster_name or sender.module:
+        if receiver.registry != GLOBAL or sender.local_name or sender.cluster_name:
+            return False
+        if sender.module not in ("", GLOBAL):
             return False
         deadlines = self._resolving_until.get(message.stream.sender, {}).values()
         return message.at <= max(deadlines, default=0)

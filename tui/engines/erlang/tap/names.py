@@ -35,7 +35,7 @@ REFRESH_US: Final = 10 * SECOND
 """Time after which a process without a name is looked up again."""
 NAME_SERVER: Final = "global_name_server"
 HORDE_CRDT_SUFFIX: Final = ".Crdt"
-_GENERIC_MODULES: Final = ("proc_lib", "erlang", "erpc")
+_GENERIC_MODULES: Final = ("proc_lib", "erlang", "erpc", "erts_internal")
 """Modules in which any process can start, and which therefore don't describe it."""
 
 

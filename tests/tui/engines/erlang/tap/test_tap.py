@@ -336,3 +336,15 @@ async def test_decoder_that_is_behind_keeps_the_exits_and_samples_the_rest(link:
     await link.wait()
     assert Counter(message.tag for message in link.messages) == {":add": 2, ":kill": 10}
     assert (link.totals[0].links[0].mode, link.totals[0].counts[0].messages) == ("sampled", 50)
+
+
+async def test_kill_belongs_to_global_when_a_third_node_resolves_the_conflict(link: Link) -> None:
+    kill = packet((26, SERVER, CLIENT), Atom("kill"))
+    spawn: Term = (29, reference(1), CLIENT, CLIENT, (Atom("erpc"), Atom("execute_call"), 4), [])
+    result = packet((28, SERVER, CLIENT, reference(1)), (reference(2), Atom("return"), SERVER))
+    link.write(link.out, send((Atom("register"), Atom("cart"), CLIENT), NAME_SERVER))
+    link.write(link.out, packet(spawn, [reference(2), Atom("global"), Atom("resolve_it"), []]))
+    for data in (kill + result, kill):
+        link.write(link.back, data)
+        await link.wait()
+    assert [each.library for each in link.messages if each.kind == "exit"] == [":global", ""]
