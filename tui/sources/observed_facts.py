@@ -100,14 +100,14 @@ class ObservedStateDiffer:
             return self._select_changed_payloads(
                 [TrafficObserved(()), ChecksSkipped(()), EvidenceObserved(None)]
             )
-        if not poll.rows:
-            return []
-        down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
-        current: list[Payload] = [
-            GroupsObserved(_merge_membership_groups(rows)),
+        verification: list[Payload] = [
             ChecksSkipped(tuple(map(sanitize_skipped_check, poll.skipped_checks[:CHECKS_MAX]))),
             EvidenceObserved(poll.evidence and sanitize_evidence(poll.evidence)),
         ]
+        if not poll.rows:  # A partial reply can end a measurement, and with it a one-shot command.
+            return self._select_changed_payloads(verification) if poll.evidence else []
+        down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
+        current: list[Payload] = [GroupsObserved(_merge_membership_groups(rows)), *verification]
         ring_inputs = down, [(row.name, row.rings) for row in rows if row.rings]
         if ring_inputs != self._ring_inputs:
             self._ring_inputs = ring_inputs

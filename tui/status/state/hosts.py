@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.values.evidence import Evidence, Location, Requirement
 from cluster.values.members import NodeId
 from tui.status.state.requirements import unmet_requirements
@@ -60,13 +62,20 @@ def host_risks(evidence: Evidence, locations: tuple[Location, ...]) -> tuple[Hos
     for each in locations:
         if each.host:
             hosts.setdefault(each.host, []).append(each.node)
+    copies = [_last_copy(each) for each in evidence.requirements if each.replicas]
+    candidates = Evidence(evidence.members, (*copies, *evidence.requirements))
     risks: list[HostRisk] = []
     for host, nodes in sorted(hosts.items()):
         if len(hosts) < 2 or len(nodes) < 2:
             continue
-        for unmet in unmet_requirements(evidence, nodes):
+        for unmet in unmet_requirements(candidates, nodes):
             alone = Evidence(evidence.members, (unmet.requirement,))
             if not any(unmet_requirements(alone, [node]) for node in nodes):
                 risks.append(HostRisk(host, tuple(nodes), unmet.requirement))
                 break
     return tuple(risks)
+
+
+def _last_copy(requirement: Requirement) -> Requirement:
+    """Return the weaker requirement that one copy of the subject's data remains."""
+    return replace(requirement, nodes=tuple(each.node for each in requirement.replicas), needed=1)

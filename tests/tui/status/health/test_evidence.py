@@ -254,3 +254,18 @@ def test_a_host_is_a_unit_of_failure(run, hosts, query, stopped, at_risk) -> Non
     assert code == 0
     assert [n["nodes"] for n in report["notices"] if n["word"] == "shared-host"] == at_risk
     assert run(result, "--without", query)[1]["without"]["nodes"] == stopped
+
+
+def test_a_host_with_both_copies_is_named_although_each_copy_is_needed(run) -> None:
+    copies = Replica(A, "leader", "current"), Replica(B, "follower", "current")
+    pair = Requirement("data", "orders", (A, B), 2, replicas=copies)
+    places = Location(A, "x"), Location(B, "x"), Location(C, "y")
+    notices = run(poll(evidence=Evidence(NAMES, (pair,), locations=places)))[1]["notices"]
+    assert [each["nodes"] for each in notices if each["word"] == "shared-host"] == [[A, B]]
+
+
+def test_a_poll_without_new_reports_can_end_a_measurement() -> None:
+    differ, decided = PollDiffer(1), with_replica(Replica(C, "follower", "behind"))
+    facts = differ.diff(with_replica(Replica(C, "follower", "unknown")))
+    facts += differ.diff(replace(decided, rows={}))
+    assert fold(ClusterView(), facts).observed.evidence == decided.evidence

@@ -30,6 +30,7 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
             (replica.node,),
             next_step=replica.next_step,
             short=f"{replica.node} has different data",
+            first_step="back up every copy",
             subcode="replica-diverged",
         )
     for finding in view.adapter_findings:
@@ -49,6 +50,7 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
             (name,),
             next_step=replica.next_step,
             short=f"{name} has outdated data",
+            first_step=f"check {name}",
             subcode="replica-behind",
         )
 
