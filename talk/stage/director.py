@@ -361,6 +361,8 @@ class DeckRunner:
         """
         if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
+        elif self.dirty:
+            self.need = None  # The faults of a question must not carry over into the talk.
         self._open_slide(slide_index, moment, is_revisit=is_revisit)
         return self._take_pending_commands()
 

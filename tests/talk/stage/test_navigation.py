@@ -111,6 +111,13 @@ async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
     assert speaker.talk.past_slide is None
 
 
+async def test_slide_does_not_inherit_the_faults_of_a_question(speaker: Speaker) -> None:
+    inheriting = DEMO.replace("start nodes=2 answers=1 fresh\n", "")
+    speaker.talk.replace_deck(read(TEXT.replace(f"Three{DEMO}", f"Three{inheriting}")), 0)
+    assert await speaker.press("close space space ask 1 forward space space space space") == 3
+    assert [run.state for run in speaker.talk.director.runs] == ["done"]
+
+
 async def test_edited_deck_keeps_the_displayed_picture(speaker: Speaker) -> None:
     await speaker.press("space space space backward")
     speaker.talk.replace_deck(read(f"New\n<!-- end_slide -->\n{TEXT}"), 3)
