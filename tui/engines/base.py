@@ -157,6 +157,8 @@ class PollingAdapter(ABC, Generic[Reply]):
             if e.id and e.connection_log.accepted
         }
         poll = with_certificate_checks(poll, logs)
+        if any(e.listed and e.reply is None and e.error is None for e in self.poller.endpoints):
+            poll = replace(poll, unsettled=True)  # A first reply is late, but not yet overdue.
         diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
         if diagnoses != self._diagnoses:
             self._diagnoses = diagnoses

@@ -114,7 +114,15 @@ class Connection:
             await self._writer.start_tls(access.tls, server_hostname=host)
         self._receiver = asyncio.create_task(self._receive_loop(reader))
         startup = protocol.StartupMessage("3.0.0", {"DRIVER_NAME": "masterless"})
-        response = await self._request(startup)
+        try:
+            response = await self._request(startup)
+        except ConnectionError:
+            if access.tls is None:
+                raise
+            # In TLS 1.3, the client finishes its handshake before the node checks its certificate.
+            closed = f"{self.address} closed the connection after the TLS handshake"
+            causes = "require a client certificate (?cert=FILE&key=FILE), or be down behind a proxy"
+            raise PollError("tls", f"{closed}; it might {causes}") from None
         if isinstance(response, protocol.AuthenticateMessage):
             await self._log_in(access)
         await self._request(protocol.RegisterMessage(EVENTS))

@@ -62,7 +62,8 @@ class PolledNodeBuilder:
         self._servers = {server.id: server for server in servers}
         self._views.clear()
         lines = [line for server in servers for line in server.lines]
-        self.names.assign_names(lines)
+        # The last entry names a node. Its own entry keeps the old address after a move.
+        self.names.assign_names(sorted(lines, key=lambda line: "myself" not in line.flags))
         self.last_masters.update((line.id, line.master) for line in lines if line.master)
         removed = (n for id_, n in self.names.by_id.items() if member_ids and id_ not in member_ids)
         self.removed = dict.fromkeys(removed, PolledState(MemberState.LEFT))

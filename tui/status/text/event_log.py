@@ -138,10 +138,9 @@ def nodes_joined_text(names: Sequence[NodeId]) -> str:
 def describe_slot_change(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
     """Describe a change in a node's table of masters and replicas."""
     if successors := find_replacement_masters(before, after):
+        role = "as leader from" if after.partitions == 1 else f"the {after.range_noun}s of"
         clauses = [
-            f"took over the {after.range_noun}s of {old}"
-            if new == node
-            else f"saw {new} take over from {old}"
+            f"took over {role} {old}" if new == node else f"saw {new} take over from {old}"
             for old, new in sorted(successors.items())
         ]
         return Phrase(", ".join(clauses), "good")
