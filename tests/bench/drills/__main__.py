@@ -17,14 +17,20 @@ from collections import Counter
 from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from tests.bench.drills.faults import KINDS, SHORT_FORM
-from tests.bench.drills.rig import MISSING, Rig, RigError, is_supported, run_isolated
-from tests.bench.drills.rounds import Round, create_cluster
-from tests.bench.drills.system import System
+from tests.bench.drills.faults import KINDS, LAYOUTS, SHORT_FORM, kinds_of, layout_of
+from tests.bench.drills.rig import MISSING, ROOT, Rig, RigError, is_supported, run_isolated
+from tests.bench.drills.rounds import Round, create_cluster, save_logs
+from tests.bench.drills.system import DataStore
 
 SYSTEMS: Final = ("redis", "etcd", "cassandra", "couchdb", "rabbitmq")
+
+
+class PlannedRound(NamedTuple):
+    layout: str
+    seed: int
+    kinds: Sequence[str]
 
 
 def _seeds(text: str) -> list[int]:
@@ -45,13 +51,25 @@ def _parser() -> argparse.ArgumentParser:
     form.add_argument(
         "--short",
         action="store_true",
-        help="Run nine rounds: no fault, each kind of fault, and two kills",
+        help="Run one round each with no fault, each kind of fault, and two kills",
     )
     form.add_argument(
         "--faults",
         action="append",
         metavar="KIND[,KIND]",
         help=f"Faults of one round: none, {', '.join(KINDS)}, or a switch's name. Can be repeated",
+    )
+    parser.add_argument(
+        "--layout",
+        choices=LAYOUTS,
+        help="Whether two nodes share each host, and whether they use TLS (default: by seed)",
+    )
+    parser.add_argument(
+        "--product",
+        type=Path,
+        default=ROOT,
+        metavar="DIR",
+        help="Source tree whose `status` is checked (default: this one)",
     )
     parser.add_argument(
         "--server",
@@ -65,29 +83,28 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _run(system: System, plan: Sequence[tuple[int, Sequence[str] | None]], output: Path) -> int:
+def _run(system: DataStore, plan: Sequence[PlannedRound], output: Path, product: Path) -> int:
     totals: Counter[str] = Counter()
     version, is_usable = "", False
-    for number, (seed, kinds) in enumerate(plan, 1):
-        current = Round(system, seed, kinds)
-        if not is_usable:
+    for number, (layout, seed, kinds) in enumerate(plan, 1):
+        if not is_usable or system.rig.layout != LAYOUTS[layout]:
             try:
-                create_cluster(system)
+                create_cluster(system, LAYOUTS[layout])
             except (RigError, OSError) as error:
-                current.save(output / "setup")
+                save_logs(output / "setup")
                 print(f"Cannot create the cluster: {error}. See {output}/setup.", file=sys.stderr)
                 return 2
         if not version:
             version = system.version()
             print(f"{version}, {system.node_count} nodes. {system.settings}", flush=True)
-        line = current.run() | {"version": version}
+        current = Round(system, seed, kinds, product)
+        line = current.run() | {"layout": layout, "version": version}
         totals[line["result"]] += 1
         with (output / "rounds.jsonl").open("a") as results:
             print(json.dumps(line), file=results)
         faults = " + ".join(line["faults"]) or "no fault"
-        print(
-            f"[{number}/{len(plan)}] seed {seed}: {faults}: {line['result']}, {line['seconds']} s"
-        )
+        outcome = f"{line['result']}, {line['seconds']} s"
+        print(f"[{number}/{len(plan)}] seed {seed}, {layout}: {faults}: {outcome}")
         for rule, detail in dict.fromkeys(current.violations):
             print(f"    {rule}: {detail}")
         if current.void:
@@ -106,11 +123,13 @@ def _run(system: System, plan: Sequence[tuple[int, Sequence[str] | None]], outpu
 def main() -> int:
     parser = _parser()
     args = parser.parse_args()
-    drill: type[System] = import_module(f"tests.bench.drills.{args.system}").Drill
+    drill: type[DataStore] = import_module(f"tests.bench.drills.{args.system}").Drill
     if args.server is None and not drill.is_installed():
         parser.error(f"{args.system} or its client is not installed")
     if args.server is not None and not Path(args.server).is_dir():
         parser.error(f"--server: {args.server} is not a directory")
+    if not (args.product / "masterless.py").is_file():
+        parser.error(f"--product: {args.product} contains no masterless.py")
     if not args.inside:
         if not is_supported():
             parser.error(MISSING)
@@ -124,7 +143,7 @@ def main() -> int:
             return 130
     server = args.server and str(Path(args.server).absolute())
     system = drill(Rig(drill.node_count, drill.disk_mb), server)
-    forms: Sequence[Sequence[str] | None] = SHORT_FORM if args.short else [None] * len(args.seeds)
+    forms: Sequence[Sequence[str]] = SHORT_FORM if args.short else [*map(kinds_of, args.seeds)]
     if args.faults:
         forms = chosen = [() if text == "none" else text.split(",") for text in args.faults]
         known = (*KINDS, *system.switches())
@@ -133,7 +152,12 @@ def main() -> int:
     if len(args.seeds) < len(forms):
         parser.error(f"--seeds must give at least {len(forms)} seeds, one for each round")
     args.output.mkdir(parents=True, exist_ok=True)
-    return _run(system, list(zip(args.seeds, forms, strict=False)), args.output)
+    plan = [
+        PlannedRound(args.layout or layout_of(seed), seed, kinds)
+        for seed, kinds in zip(args.seeds, forms, strict=False)
+    ]
+    plan.sort(key=lambda planned: planned.layout)  # Each change of layout needs a new cluster.
+    return _run(system, plan, args.output, args.product.absolute())
 
 
 if __name__ == "__main__":

@@ -1,11 +1,9 @@
-"""The RabbitMQ client for fault injection tests. It sends each AMQP request with pika on a separate
-connection.
-"""
+"""The RabbitMQ client for fault injection tests. It sends AMQP requests with pika."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 from typing import Any, Final
@@ -31,6 +29,7 @@ class Session:
         self._events: asyncio.Queue[Any] = asyncio.Queue()
         self.connection: Any = None
         self.channel: Any = None
+        self._published = 0
 
     def _done(self, *results: Any) -> None:
         self._events.put_nowait(results)
@@ -51,8 +50,9 @@ class Session:
         method(*arguments, callback=self._done, **options)
         return await self._next()
 
-    async def open(self, host: str) -> None:
-        parameters = pika.ConnectionParameters(host, heartbeat=10)
+    async def open(self, endpoint: str) -> None:
+        host, port = endpoint.split(":")
+        parameters = pika.ConnectionParameters(host, int(port), heartbeat=10)
         self.connection = AsyncioConnection(parameters, self._done, self._fail, self._fail)
         await self._next()
         self.channel = self.connection.channel(on_open_callback=self._done)
@@ -70,14 +70,16 @@ class Session:
     async def declare_queue(self, queue: str, arguments: dict[str, str]) -> None:
         await self._call(self.channel.queue_declare, queue, durable=True, arguments=arguments)
 
-    async def publish(self, queue: str, messages: int = 1) -> None:
+    async def publish(self, queue: str, bodies: Sequence[bytes] = (b"x",)) -> None:
         """Publish persistent messages, and wait until the broker has confirmed all of them."""
-        await self._call(self.channel.confirm_delivery, self._done)
-        self.channel.add_on_return_callback(self._returned)
-        for _ in range(messages):
-            self.channel.basic_publish("", queue, b"x", pika.BasicProperties(delivery_mode=2), True)
+        if not self._published:
+            await self._call(self.channel.confirm_delivery, self._done)
+            self.channel.add_on_return_callback(self._returned)
+        for body in bodies:
+            self.channel.basic_publish("", queue, body, pika.BasicProperties(delivery_mode=2), True)
+        self._published += len(bodies)
         confirmed = 0
-        while confirmed < messages:
+        while confirmed < self._published:
             (frame,) = await self._next()
             if not isinstance(frame.method, pika.spec.Basic.Ack):
                 raise RequestError("the message was not acknowledged")
@@ -92,6 +94,23 @@ class Session:
         self.channel.basic_consume(stream, self._done, arguments={"x-stream-offset": "first"})
         await self._next()
 
+    async def consume_until(
+        self, queue: str, last: bytes, arguments: Mapping[str, object]
+    ) -> list[bytes]:
+        """Return the messages of a queue or stream up to `last`. A queue keeps them, because they
+        aren't acknowledged.
+        """
+        await self._call(self.channel.basic_qos, prefetch_count=2**16 - 1)
+        self.channel.basic_consume(queue, self._done, arguments=arguments)
+        bodies: list[bytes] = []
+        while bodies[-1:] != [last]:
+            *_, body = await self._next()
+            bodies.append(body)
+        return bodies
+
+    async def purge(self, queue: str) -> None:
+        await self._call(self.channel.queue_purge, queue)
+
     async def change_metadata(self) -> None:
         exchange = f"probe-{next(_EXCHANGE_NUMBERS)}"
         await self._call(self.channel.exchange_declare, exchange, durable=True)
@@ -99,13 +118,13 @@ class Session:
 
 
 async def attempt(
-    host: str, request: Callable[[Session], Awaitable[None]], timeout_s: float = TIMEOUT_S
+    endpoint: str, request: Callable[[Session], Awaitable[None]], timeout_s: float = TIMEOUT_S
 ) -> str:
     """Send a request through a broker. Return the error, or an empty string if it succeeded."""
     session = Session()
     try:
         async with asyncio.timeout(timeout_s):
-            await session.open(host)
+            await session.open(endpoint)
             await request(session)
     except (RequestError, AMQPError) as error:
         return str(error) or repr(error)

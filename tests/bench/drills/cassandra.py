@@ -13,14 +13,20 @@ from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from importlib import import_module
 from pathlib import Path
+from time import sleep
 from typing import Any, ClassVar, Final
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.faults import LAGS, MOVES, Fault, targets
+from tests.bench.drills.journals.cassandra import TABLE, CassandraConnection, statement
+from tests.bench.drills.journals.connection import Connection
 from tests.bench.drills.rig import WORK, Rig, RigError, until
-from tests.bench.drills.system import BeyondRepairError, Json, Request, Switch, System
+from tests.bench.drills.system import BeyondRepairError, DataStore, Json, Request, Switch
+from tests.bench.drills.tls import CA, KEYSTORE, KEYSTORE_PASSWORD
 from tests.tui.engines.cassandra.servers import JARS, JAVA, LOGBACK, MISSING, OPENS
 
 PORT: Final = 9042
+STORAGE_PORT: Final = 7000
+JMX_PORT: Final = 7199
 RACKS: Final = {1: "a", 2: "a", 3: "b", 4: "c"}
 TOKENS: Final = {n: [(n - 5 + 4 * turn) * 2**61 + 2**60 for turn in (0, 1)] for n in RACKS}
 ATTEMPTS: Final = 3
@@ -31,7 +37,7 @@ _VALUE: Final = "stored"
 _PROPERTIES: Final = (
     "ring_delay_ms=4000", "broadcast_interval_ms=2000", "skip_wait_for_gossip_to_settle=0",
     "fd_initial_value_ms=1000", "fd_max_interval_ms=1100", "superuser_setup_delay_ms=2000",
-    "auth_bcrypt_gensalt_log2_rounds=4", "jmx.local.port=7199", "shutdown_announce_in_ms=500",
+    "auth_bcrypt_gensalt_log2_rounds=4", "shutdown_announce_in_ms=500",
     "commitlog.ignorereplayerrors=true", "available_processors=1",
 )  # fmt: skip
 _SETTINGS: Final = {
@@ -55,15 +61,25 @@ _SETTINGS: Final = {
     "write_request_timeout": "4000ms",
     "dynamic_snitch": False,
 }
+_ENCRYPTION: Final = {
+    "enabled": True,
+    "optional": True,
+    "store_type": "PKCS12",
+    "keystore": str(KEYSTORE),
+    "keystore_password": KEYSTORE_PASSWORD,
+}
 _ARCHIVE: Final = WORK / "cassandra.jsa"
 """The JVM class data sharing (CDS) archive, which shortens the start-up of each node."""
 _CLASS_LIST: Final = WORK / "cassandra.classes"
 
 
-class Drill(System):
+class Drill(DataStore):
     node_count = len(RACKS)
     detection_s = 13.0
     recovery_s = 600.0
+    journals = ("1", "2")
+    """Each journal is stored on the node that it is named after, and on nodes 3 and 4."""
+    adopts_new_addresses = True
     settings = (
         "cassandra-driver logs in, and reads and writes every token range at QUORUM. While all "
         "nodes run, it also reads at ALL, and a closed client port counts as a failure. phi_convict_threshold is 5, "
@@ -99,13 +115,14 @@ class Drill(System):
             "gossip_info", "internode_inbound", "internode_outbound", "pending_hints", "streaming",
             "settings",
         )  # fmt: skip
-        for statement in (
+        for text in (
             "ALTER KEYSPACE system_auth WITH replication = "
             "{'class': 'SimpleStrategy', 'replication_factor': 4}",
             "CREATE KEYSPACE IF NOT EXISTS shop WITH replication = "
             "{'class': 'NetworkTopologyStrategy', 'east': 3}",
             "CREATE TABLE IF NOT EXISTS shop.items (id int PRIMARY KEY, body text, note text) "
             "WITH speculative_retry = '100ms'",
+            TABLE,
             # This read triggers a read repair of the new replica.
             "SELECT * FROM system_auth.roles",
             "CREATE ROLE IF NOT EXISTS monitor WITH LOGIN = true AND PASSWORD = 'monitor'",
@@ -113,7 +130,7 @@ class Drill(System):
             "GRANT ALL ON KEYSPACE shop TO app",
             *(f"GRANT SELECT ON system_views.{view} TO monitor" for view in views),
         ):
-            until(lambda s=statement: self._run(1, s, role="cassandra") is not None, statement)
+            until(lambda s=text: self._run(1, s, role="cassandra") is not None, text)
         inserts = [f"INSERT INTO shop.items (id, body) VALUES ({n}, '{_VALUE}')" for n in range(64)]
         until(lambda: self._run(1, *inserts) is not None, "the data")
         ends = sorted(token for tokens in TOKENS.values() for token in tokens)
@@ -135,10 +152,30 @@ class Drill(System):
         self._spawn(node, f"-Dcassandra.allow_unsafe_join={str(has_data).lower()}")
 
     def address(self, nodes: Sequence[int]) -> str:
-        return "cassandra://monitor@" + ",".join(f"{self.name(node)}:{PORT}" for node in nodes)
+        endpoints = ",".join(self.rig.endpoint(node, PORT) for node in nodes)
+        if self.rig.layout.uses_tls:
+            return f"cassandras://monitor@{endpoints}?cacert={CA}"
+        return f"cassandra://monitor@{endpoints}"
 
     def name(self, node: int) -> str:
+        if self.rig.layout.shares_hosts:
+            return self.rig.endpoint(node, STORAGE_PORT)
         return self.rig.host(node)
+
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        owner = int(journal)
+        key, is_replica = self._keys[TOKENS[owner][0]], node in (owner, 3, 4)
+        return CassandraConnection(self._session(node, "app"), key, label, is_replica=is_replica)
+
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        replica = candidates[0]
+        return replica, next(node for node in candidates if RACKS[node] != RACKS[replica])
+
+    def exposes_lag(self, faults: Sequence[Fault]) -> bool:
+        """Cassandra has no replication positions. It shows messages that are queued or have expired,
+        but only a repair finds the writes that a node has lost.
+        """
+        return bool(targets(faults, *LAGS))
 
     def requests(self, node: int) -> list[Request]:
         """Read and write every token range at QUORUM through a node.
@@ -161,7 +198,7 @@ class Drill(System):
         try:
             with self._session(node, "app") as session:
                 for _ in range(ATTEMPTS):
-                    sent = {r: session.execute_async(_statement(*planned[r])) for r in errors}
+                    sent = {r: session.execute_async(statement(*planned[r])) for r in errors}
                     errors = {r: e for r, future in sent.items() if (e := _error_of(r, future))}
         except RigError as error:
             return [Request("connect", "the node", str(error))]
@@ -192,6 +229,9 @@ class Drill(System):
             node = fault.nodes[0]
             if fault.kind == "empty-disk":
                 until(lambda n=node: n not in self.rig.running(), "the empty node to exit", 300)
+            elif fault.kind in ("restore", *MOVES):
+                until(self._have_started, "the nodes to start", 300)
+                sleep(self.detection_s)
             elif fault.kind == "full-disk":
                 until(lambda n=node: self._has_stopped_writing(n), "the disk error", 120)
 
@@ -206,7 +246,9 @@ class Drill(System):
             others = [other for other in self.rig.nodes if other != node]
             until(lambda o=others: not any(self._fails_at_quorum(n) for n in o), "the others", 240)
             self.rig.empty_disk(node)
-            option = f"-Dcassandra.replace_address_first_boot={self.rig.host(node)}"
+            option = (
+                f"-Dcassandra.replace_address_first_boot={self.rig.endpoint(node, STORAGE_PORT)}"
+            )
             self._spawn(node, option, auto_bootstrap=True)
 
     def is_readable(self, node: int) -> bool:
@@ -220,6 +262,9 @@ class Drill(System):
     def blamed(self, reason: Json) -> list[str]:
         names_cause = reason["subcode"] in ("dead-owner", "gossip-disabled", "link-broken")
         return reason["nodes"] if names_cause or self.claim(reason) else super().blamed(reason)
+
+    def _have_started(self) -> bool:
+        return all(map(self.is_readable, self.rig.running()))
 
     def _fails_at_quorum(self, node: int) -> bool:
         return not self.is_readable(node) or any(r.error for r in self.requests(node))
@@ -246,21 +291,25 @@ class Drill(System):
 
     def _spawn(self, node: int, *options: str, auto_bootstrap: bool = False) -> None:
         home, host = self.rig.home(node), self.rig.host(node)
-        seeds = ",".join(self.rig.host(other) for other in self.rig.nodes if other != node)
+        seeds = ",".join(self.rig.endpoint(n, STORAGE_PORT) for n in self.rig.nodes if n != node)
         provider = "org.apache.cassandra.locator.SimpleSeedProvider"
-        settings = _SETTINGS | {
+        settings: Json = _SETTINGS | {
             "initial_token": ",".join(map(str, TOKENS[node])),
             "auto_bootstrap": auto_bootstrap,
             "listen_address": host,
             "rpc_address": host,
+            "storage_port": self.rig.port(node, STORAGE_PORT),
+            "native_transport_port": self.rig.port(node, PORT),
             "seed_provider": [{"class_name": provider, "parameters": [{"seeds": seeds}]}],
         }
+        if self.rig.layout.uses_tls:
+            settings["client_encryption_options"] = _ENCRYPTION
         (home / "cassandra.yaml").write_text(json.dumps(settings))
         (home / "cassandra-rackdc.properties").write_text(f"dc=east\nrack={RACKS[node]}\n")
         (home / "logback.xml").write_text(LOGBACK.replace("LEVEL", "INFO"))
         command = [
             *self._java(), "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
-            "-Dcassandra-foreground=yes",
+            "-Dcassandra-foreground=yes", f"-Dcassandra.jmx.local.port={self.rig.port(node, JMX_PORT)}",
             f"-javaagent:{next(self._jars.glob('jamm-*.jar'))}", f"-Djava.io.tmpdir={home}",
             *(f"-Dcassandra.{p}" for p in (*_PROPERTIES, f"storagedir={self.rig.disk(node)}")),
             *options, "-cp", f"{self._jars}/*:{home}", "org.apache.cassandra.service.CassandraDaemon",
@@ -270,21 +319,25 @@ class Drill(System):
     def _nodetool(self, node: int, command: str) -> None:
         home = self.rig.home(node)
         options = (f"-Duser.home={home}", "-cp", f"{self._jars}/*:{home}")
-        self.rig.run(
-            [*self._java(), *options, "org.apache.cassandra.tools.NodeTool", command], on=node
-        )
+        tool = ("org.apache.cassandra.tools.NodeTool", "-p", str(self.rig.port(node, JMX_PORT)))
+        self.rig.run([*self._java(), *options, *tool, command], on=node)
 
     @contextmanager
     def _session(self, node: int, role: str) -> Generator[Any]:
         """Log in to one node, which then coordinates every request. Raises RigError if that fails."""
         driver, policies = import_module("cassandra.cluster"), import_module("cassandra.policies")
-        host = self.rig.host(node)
+        host, port = self.rig.host(node), self.rig.port(node, PORT)
+
+        def is_this_node(peer: Any) -> bool:
+            return str(peer.endpoint) == f"{host}:{port}"
+
+        only_this_node = policies.HostFilterPolicy(policies.RoundRobinPolicy(), is_this_node)
         profile = driver.ExecutionProfile(
-            policies.WhiteListRoundRobinPolicy([host]), policies.FallthroughRetryPolicy(),
-            request_timeout=30,
-        )  # fmt: skip
+            only_this_node, policies.FallthroughRetryPolicy(), request_timeout=30
+        )
         cluster = driver.Cluster(
-            [host], protocol_version=4, execution_profiles={driver.EXEC_PROFILE_DEFAULT: profile},
+            [host], port, protocol_version=4,
+            execution_profiles={driver.EXEC_PROFILE_DEFAULT: profile},
             auth_provider=import_module("cassandra.auth").PlainTextAuthProvider(role, role),
             schema_metadata_enabled=False, token_metadata_enabled=False, connect_timeout=20,
             control_connection_timeout=20, monitor_reporting_enabled=False,
@@ -299,12 +352,7 @@ class Drill(System):
     def _run(self, node: int, *statements: str, role: str = "app") -> list[Any]:
         """Run CQL statements at consistency level ALL, and return their combined rows."""
         with self._session(node, role) as session:
-            return [tuple(row) for s in statements for row in session.execute(_statement(s, "ALL"))]
-
-
-def _statement(text: str, level: str) -> Any:
-    number = import_module("cassandra").ConsistencyLevel.name_to_value[level]
-    return import_module("cassandra.query").SimpleStatement(text, consistency_level=number)
+            return [tuple(row) for s in statements for row in session.execute(statement(s, "ALL"))]
 
 
 def _error_of(request: Request, future: Any) -> str:

@@ -4,31 +4,29 @@ three replicas of each range.
 
 from __future__ import annotations
 
-import json
 import shutil
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
-from http.client import HTTPConnection, HTTPException
 from itertools import combinations, count
 from pathlib import Path
 from random import Random
 from typing import Any, ClassVar, Final
 from urllib.parse import quote
-from zlib import crc32
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.faults import Fault, targets
+from tests.bench.drills.journals.connection import Connection
+from tests.bench.drills.journals.couchdb import RANGES, CouchConnection, document_id
+from tests.bench.drills.json_client import JsonClient
 from tests.bench.drills.rig import RigError, in_parallel, until
-from tests.bench.drills.system import Json, Request, Switch, System
+from tests.bench.drills.system import DataStore, Json, Request, Switch
+from tests.bench.drills.tls import CA, CERTIFICATE, KEY
 
 PORT: Final = 5984
+TLS_PORT: Final = 6984
 PASSWORD: Final = "for-drills"
-RANGES: Final = 4
 LOCAL: Final = "/_node/_local"
-_HEADERS: Final = {
-    "Authorization": f"Basic {b64encode(f'admin:{PASSWORD}'.encode()).decode()}",
-    "Content-Type": "application/json",
-}
+_HEADERS: Final = {"Authorization": f"Basic {b64encode(f'admin:{PASSWORD}'.encode()).decode()}"}
 _VALUE: Final = Random(1).randbytes(5_000).hex()
 """A value that exceeds a disk block after compression, so that a full disk rejects the first write."""
 _VM_ARGS: Final = """\
@@ -52,6 +50,7 @@ reconnect_interval_sec = 2
 sync_delay = 1000
 [chttpd]
 bind_address = {host}
+port = {port}
 [smoosh]
 state_dir = {disk}
 [log]
@@ -59,17 +58,24 @@ level = warning
 [admins]
 admin = {password}
 """
+_TLS_SETTINGS: Final = f"""\
+[ssl]
+enable = true
+port = {{tls_port}}
+cert_file = {CERTIFICATE}
+key_file = {KEY}
+"""
+_FOR_EACH_UPDATER: Final = """
+    [begin {ok, Db} = couch_db:open_int(mem3:name(Shard), []), sys:ACTION(couch_db:get_pid(Db)) end
+     || Shard <- mem3:local_shards(<<"ledger">>)].
+"""
+"""An Erlang expression that suspends or resumes the processes that write a node's shard files."""
 
 
-def _document_id(prefix: str, index: int) -> str:
-    """Return a document ID that hashes to the shard range with the given index."""
-    ids = (f"{prefix}-{number}" for number in count())
-    return next(id_ for id_ in ids if crc32(id_.encode()) * RANGES >> 32 == index)
-
-
-class Drill(System):
+class Drill(DataStore):
     node_count = 4
     detection_s = 3.0
+    journals = ("0", "1", "2", "3")
     settings = (
         "Plain HTTP reads and writes a document in each range with r=2 and w=2, and 202 counts as a "
         "failure. net_ticktime is 8 s, net_setuptime 3 s, reconnect_interval_sec 2 s and sync_delay 1 s."
@@ -91,17 +97,16 @@ class Drill(System):
         until(self._are_all_connected, "the nodes to connect")
         for database in ("_users", "_replicator", f"ledger?q={RANGES}&n=3"):
             self._call(1, "PUT", f"/{database}")
-        ids = [_document_id(f"item{n}", index) for n in range(25) for index in range(RANGES)]
+        ids = [document_id(f"item{n}", index) for n in range(25) for index in range(RANGES)]
         self._call(1, "POST", "/ledger/_bulk_docs?w=3", {"docs": [{"_id": id_} for id_ in ids]})
 
     def start(self, node: int) -> None:
-        program = shutil.which("couchdb", path=self.server)
-        if program is None:
-            raise RigError(f"{self.server} contains no couchdb")
-        root, home = Path(program).resolve().parents[1], self.rig.home(node)
+        root, home = self._installation(), self.rig.home(node)
         values = {"host": self.rig.host(node), "disk": self.rig.disk(node), "password": PASSWORD}
         (home / "vm.args").write_text(_VM_ARGS.format(name=self.name(node), **values))
-        (home / "local.ini").write_text(_SETTINGS.format(**values))
+        ports = {"port": self.rig.port(node, PORT), "tls_port": self.rig.port(node, TLS_PORT)}
+        settings = _SETTINGS + (_TLS_SETTINGS if self.rig.layout.uses_tls else "")
+        (home / "local.ini").write_text(settings.format(**values, **ports))
         environment = {
             "HOME": str(home),
             "ERL_CRASH_DUMP": "/dev/null",
@@ -113,19 +118,43 @@ class Drill(System):
         until(lambda: self._call(node, "GET", "/_membership"), f"n{node} to start")
 
     def address(self, nodes: Sequence[int]) -> str:
-        return "couchdb://admin@" + ",".join(map(self.rig.host, nodes))
+        if self.rig.layout.uses_tls:
+            endpoints = ",".join(self.rig.endpoint(node, TLS_PORT) for node in nodes)
+            return f"couchdbs://admin@{endpoints}?cacert={CA}"
+        return "couchdb://admin@" + ",".join(self.rig.endpoint(node, PORT) for node in nodes)
 
     def name(self, node: int) -> str:
-        return f"c{node}@{self.rig.host(node)}"
+        """Return a node's Erlang name. The shard maps contain it, so it outlasts a new address."""
+        return f"c{node}@{self.rig.possible_addresses(self.rig.machine(node))[0]}"
+
+    def shortest_listing(self, node: int) -> tuple[int, ...]:
+        if self.rig.layout.shares_hosts:  # CouchDB doesn't report its members' ports.
+            return (node, *(other for other in self.rig.nodes if other != node))
+        return (node,)
+
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        return CouchConnection(self._http(node), self.name(node), int(journal), label)
+
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        return candidates[0], candidates[1]
+
+    def stall(self, node: int) -> None:
+        """Suspend the writes to a node's shard files, as a hung disk would."""
+        self._control_updaters(node, "suspend")
+
+    def repair(self, faults: Sequence[Fault]) -> None:
+        super().repair(faults)
+        for node in targets(faults, "stall"):
+            self._control_updaters(node, "resume")
 
     def requests(self, node: int) -> list[Request]:
         def send(request: Request) -> Request:
             index = int(request.subject)
             try:
                 if request.operation == "read":
-                    self._call(node, "GET", f"/ledger/{_document_id('item7', index)}?r=2")
+                    self._call(node, "GET", f"/ledger/{document_id('item7', index)}?r=2")
                 else:
-                    id_ = _document_id(f"write{next(self._writes)}", index)
+                    id_ = document_id(f"write{next(self._writes)}", index)
                     self._call(node, "PUT", f"/ledger/{id_}?w=2", {"value": _VALUE})
             except RigError as error:
                 return request._replace(error=str(error))
@@ -145,16 +174,10 @@ class Drill(System):
         return {"maintenance": mode("true"), "nolb": mode("nolb")}
 
     def await_detection(self, faults: Sequence[Fault]) -> None:
-        def is_cut(first: int, second: int) -> bool:
-            return any(
-                {first, second} == {*fault.nodes}
-                if fault.kind == "link"
-                else fault.kind == "split" and (first in fault.nodes) != (second in fault.nodes)
-                for fault in faults
-            )
-
         def has_noticed(node: int) -> bool:
-            reachable = {self.name(n) for n in self.rig.running() if not is_cut(node, n)}
+            reachable = {
+                self.name(n) for n in self.rig.running() if not self.rig.is_blocked(node, n)
+            }
             return {*self._call(node, "GET", "/_membership")["all_nodes"]} <= reachable
 
         until(lambda: all(map(has_noticed, self.rig.running())), "the links to close", 60)
@@ -190,16 +213,22 @@ class Drill(System):
         lists = (self._call(node, "GET", "/_membership").values() for node in self.rig.nodes)
         return all(len(names) == self.node_count for each in lists for names in each)
 
+    def _installation(self) -> Path:
+        program = shutil.which("couchdb", path=self.server)
+        if program is None:
+            raise RigError(f"{self.server} contains no couchdb")
+        return Path(program).resolve().parents[1]
+
+    def _control_updaters(self, node: int, action: str) -> None:
+        program = next(self._installation().glob("erts-*/bin/erl_call"), "erl_call")
+        command = [program, "-R", "-name", self.name(node), "-c", PASSWORD, "-e"]
+        reply = self.rig.run(command, stdin=_FOR_EACH_UPDATER.replace("ACTION", action))
+        if not reply.startswith("{ok,"):
+            raise RigError(f"n{node}: {reply[:300]}")
+
+    def _http(self, node: int) -> JsonClient:
+        return JsonClient(self.rig.endpoint(node, PORT), _HEADERS)
+
     def _call(self, node: int, method: str, path: str, body: object = None) -> Any:
-        """Send a request, and return the decoded response. Raises RigError unless it succeeds."""
-        content = None if body is None else json.dumps(body)
-        try:
-            with closing(HTTPConnection(self.rig.host(node), PORT, timeout=10)) as connection:
-                connection.request(method, path, content, _HEADERS)
-                response = connection.getresponse()
-                text = response.read().decode()
-        except (OSError, HTTPException) as error:
-            raise RigError(f"{method} {path}: {error!r}") from None
-        if response.status not in (200, 201):
-            raise RigError(f"{method} {path}: HTTP {response.status} {text[:200].strip()}")
-        return json.loads(text)
+        with closing(self._http(node)) as client:
+            return client.call(method, path, body, timeout_s=10)

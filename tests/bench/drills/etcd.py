@@ -5,23 +5,32 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
+from time import sleep
 from typing import Any, Final
-from urllib.request import urlopen
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.faults import Fault, targets
+from tests.bench.drills.journals.connection import Connection
+from tests.bench.drills.journals.etcd import EtcdConnection
+from tests.bench.drills.json_client import JsonClient
 from tests.bench.drills.rig import Rig, RigError, in_parallel, until
-from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
+from tests.bench.drills.system import BACKUP_AGE_S, BeyondRepairError, DataStore, Request, Switch
+from tests.bench.drills.tls import CA, CERTIFICATE, KEY
 
 _VALUE: Final = "x" * 20_000
 """A value that is large enough to make etcd's database file grow, so that writing it fails on a
 full disk.
 """
+_TLS_OPTIONS: Final = (
+    f"--cert-file={CERTIFICATE}", f"--key-file={KEY}", f"--peer-cert-file={CERTIFICATE}",
+    f"--peer-key-file={KEY}", f"--peer-trusted-ca-file={CA}",
+)  # fmt: skip
 
 
-class Drill(System):
+class Drill(DataStore):
     detection_s = 7.0
     recovery_s = 60.0
+    journals = ("keyspace",)
     settings = (
         "etcdctl sends a put and a linearizable get to one member at a time, with a timeout of 4 s. "
         "The election timeout is the default of 1 s."
@@ -46,22 +55,57 @@ class Drill(System):
         until(lambda: self._etcdctl(1, "put", "constant", "7"), "the first write")
 
     def start(self, node: int) -> None:
-        client, peer = f"http://{self.rig.host(node)}:2379", self._peer_url(node)
-        members = ",".join(f"n{each}={self._peer_url(each)}" for each in self.rig.nodes)
+        client = self._url(node, 2379)
         command = [
-            self._path("etcd"), f"--name=n{node}", f"--data-dir={self.rig.disk(node)}/data",
+            self._path("etcd"), *self._identity(node), f"--listen-peer-urls={self._peer_url(node)}",
             f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-            f"--initial-cluster={members}", "--auto-compaction-mode=revision",
-            "--auto-compaction-retention=100", *self._options.get(node, ()),
+            "--auto-compaction-mode=revision", "--auto-compaction-retention=100",
+            *self._options.get(node, ()),
         ]  # fmt: skip
+        if self.rig.layout.uses_tls:
+            command += _TLS_OPTIONS
         self.rig.spawn(node, command)
 
     def address(self, nodes: Sequence[int]) -> str:
-        return "etcd://" + ",".join(f"{self.rig.host(node)}:2379" for node in nodes)
+        endpoints = ",".join(self.rig.endpoint(node, 2379) for node in nodes)
+        if self.rig.layout.uses_tls:
+            return f"etcds://{endpoints}?cacert={CA}"
+        return f"etcd://{endpoints}"
 
     def name(self, node: int) -> str:
         return f"n{node}"
+
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        return EtcdConnection(self._http(node), f"journal/{label}")
+
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        replica = next(node for node in candidates if self.rig.with_neighbours([node]) == (node,))
+        return replica, next(node for node in candidates if node != replica)
+
+    def stall(self, node: int) -> None:
+        self._move_leader(self._remote_peers(node)[0])
+        super().stall(node)
+
+    def slow_down(self, node: int) -> None:
+        self._move_leader(self._remote_peers(node)[0])
+        super().slow_down(node)
+
+    def restore_old_copy(self, node: int) -> None:
+        """Restore the whole cluster from snapshots, but give one member an older snapshot. Raft
+        doesn't notice that, whereas a member with an old data directory exits or catches up.
+        """
+        old, new = self.rig.home(node) / "old.db", self.rig.home(node) / "new.db"
+        for value, snapshot in (("outdated", old), ("7", new)):
+            self._etcdctl(node, "put", "constant", value)
+            sleep(BACKUP_AGE_S)
+            self._etcdctl(node, "snapshot", "save", str(snapshot))
+        program = shutil.which("etcdutl", path=self.server) or self._path("etcdctl")
+        for member in self.rig.nodes:
+            self.rig.empty_disk(member)
+            snapshot = old if member == node else new
+            self.rig.run([program, "snapshot", "restore", snapshot, *self._identity(member)])
+        for member in self.rig.nodes:
+            self.start(member)
 
     def requests(self, node: int) -> list[Request]:
         def send(operation: str) -> Request:
@@ -97,13 +141,14 @@ class Drill(System):
 
     def is_readable(self, node: int) -> bool:
         """Return whether a member serves clients. A starting member first waits for a quorum."""
-        with suppress(OSError), urlopen(f"http://{self.rig.host(node)}:2379/version", timeout=3):
+        with suppress(RigError), closing(self._http(node)) as client:
+            client.call("GET", "/version", timeout_s=3)
             return True
         return False
 
     def repair(self, faults: Sequence[Fault]) -> None:
         self._options.clear()
-        emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
+        emptied = targets(faults, "empty-disk", "restore")
         if len(emptied) > 1:
             raise BeyondRepairError("most members lost their disks")
         members = [node for node in self.rig.nodes if node not in emptied]
@@ -153,15 +198,36 @@ class Drill(System):
             status = self._json(node, "endpoint", "status")[0]["Status"]
             own = status["header"]["member_id"]
             if status.get("leader") != own:
-                endpoints = self.address(self.rig.nodes).removeprefix("etcd://")
-                command = [self._path("etcdctl"), f"--endpoints={endpoints}", "move-leader"]
-                self.rig.run([*command, f"{own:x}"])
+                self.rig.run([*self._client(self.rig.nodes), "move-leader", f"{own:x}"])
             return status.get("leader") == own
 
         until(is_leader, f"n{node} to lead", 30)
 
+    def _identity(self, node: int) -> list[str]:
+        members = ",".join(f"n{each}={self._peer_url(each)}" for each in self.rig.nodes)
+        return [
+            f"--name=n{node}",
+            f"--data-dir={self.rig.disk(node)}/data",
+            f"--initial-advertise-peer-urls={self._peer_url(node)}",
+            f"--initial-cluster={members}",
+        ]
+
+    def _url(self, node: int, port: int) -> str:
+        scheme = "https" if self.rig.layout.uses_tls else "http"
+        return f"{scheme}://{self.rig.endpoint(node, port)}"
+
     def _peer_url(self, node: int) -> str:
-        return f"http://{self.rig.host(node)}:2380"
+        return self._url(node, 2380)
+
+    def _http(self, node: int) -> JsonClient:
+        return JsonClient(self.rig.endpoint(node, 2379), uses_tls=self.rig.layout.uses_tls)
+
+    def _client(self, nodes: Sequence[int]) -> list[str]:
+        endpoints = ",".join(self._url(node, 2379) for node in nodes)
+        command = [self._path("etcdctl"), f"--endpoints={endpoints}", "--command-timeout=4s"]
+        if self.rig.layout.uses_tls:
+            command.append(f"--cacert={CA}")
+        return command
 
     def _path(self, program: str) -> str:
         path = shutil.which(program, path=self.server)
@@ -170,8 +236,7 @@ class Drill(System):
         return path
 
     def _etcdctl(self, node: int, *words: str) -> str:
-        options = (f"--endpoints={self.rig.host(node)}:2379", "--command-timeout=4s")
-        return self.rig.run([self._path("etcdctl"), *options, *words], timeout_s=20)
+        return self.rig.run([*self._client([node]), *words], timeout_s=20)
 
     def _json(self, node: int, *words: str) -> Any:
         return json.loads(self._etcdctl(node, *words, "--write-out=json"))

@@ -17,14 +17,22 @@ from pathlib import Path
 from time import sleep
 from typing import ClassVar, Final
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.erlang_shell import ErlangShell
+from tests.bench.drills.faults import KILLS, MOVES, Fault, targets
+from tests.bench.drills.journals.connection import Connection
 from tests.bench.drills.rig import WORK, RigError, in_parallel, until
-from tests.bench.drills.system import BeyondRepairError, Json, Request, Switch, System
+from tests.bench.drills.system import BeyondRepairError, DataStore, Json, Request, Switch
+from tests.bench.drills.tls import CA, CERTIFICATE, KEY
 
+PORT: Final = 5672
 _DEBIAN_SERVER: Final = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
 _COOKIE: Final = "drill"
 _COOKIE_FILE: Final = WORK / ".erlang.cookie"
-_BACKUP: Final = WORK / "backup"
+_TLS_FILE: Final = WORK / "distribution.conf"
+_TLS_OPTIONS: Final = (
+    f'[{{cacertfile, "{CA}"}}, {{certfile, "{CERTIFICATE}"}}, {{keyfile, "{KEY}"}}, '
+    "{verify, verify_peer}]"
+)
 _MESSAGES: Final = 1_500
 """Number of messages to preload into each queue, so that reads can still succeed while the broker
 blocks publishers.
@@ -39,7 +47,7 @@ _MIRROR: Final = (
 )
 _DEFECTS: Final = """
     Runs = fun(Name) -> [] /= [R || R <- ets:lookup(ra_state, Name), lists:member(element(2, R), [leader, follower])] end,
-    Groups = ['%2F_orders', rabbit_stream_coordinator | [rabbitmq_metadata || whereis(mnesia_sup) == undefined]],
+    Groups = ['%2F_orders', '%2F_journal', rabbit_stream_coordinator | [rabbitmq_metadata || whereis(mnesia_sup) == undefined]],
     Mirrors = [length(element(9, Q)) || Q <- rabbit_amqqueue:list(), element(11, Q) /= undefined],
     [Name || {Name, false} <- [
         {broker, rabbit:is_running()}, {links, length(nodes()) == 2}, {alarms, rabbit_alarm:get_alarms() == []},
@@ -53,9 +61,11 @@ or not fully recovered.
 """
 
 
-class Drill(System):
+class Drill(DataStore):
     detection_s = 4.0
     recovery_s = 90.0
+    journals = ("journal", "events")
+    adopts_new_addresses = True
     settings = (
         "pika publishes persistent messages with confirms to a quorum queue, a stream, a classic "
         "queue and, before 4.0, a mirrored queue, reads from each, and declares an exchange. "
@@ -63,19 +73,22 @@ class Drill(System):
     )
     status_options: ClassVar[Sequence[str]] = ("--cookie", str(_COOKIE_FILE))
     _queues: Mapping[str, str] = _QUEUES
+    _shell: ErlangShell | None = None
 
     @classmethod
     def is_installed(cls) -> bool:
-        return bool(_DEBIAN_SERVER.exists() and shutil.which("erl_call") and find_spec("pika"))
+        return bool(_DEBIAN_SERVER.exists() and shutil.which("erl") and find_spec("pika"))
 
     def version(self) -> str:
         return "RabbitMQ " + self._evaluate(1, "list_to_atom(rabbit_misc:version())").strip("'")
 
     def create(self) -> None:
         """Create the cluster. The first call saves a copy of the data directories, and later calls
-        restore that copy, which avoids two restarts.
+        with the same node names restore that copy, which avoids two restarts.
         """
-        if not _BACKUP.exists():
+        self._configure()
+        backup = WORK / f"backup-{self.name(2)}"
+        if not backup.exists():
             self._form_cluster()
             # Ra, RabbitMQ's Raft library, writes its servers' names and state to disk up to 5
             # seconds late.
@@ -83,21 +96,28 @@ class Drill(System):
             for node in self.rig.nodes:
                 self.rig.pause(node)
             for node in self.rig.nodes:
-                shutil.copytree(self.rig.disk(node), _BACKUP / str(node))
+                shutil.copytree(self.rig.disk(node), backup / str(node))
                 self.rig.resume(node)
             return
         for node in self.rig.nodes:
-            shutil.copytree(_BACKUP / str(node), self.rig.disk(node), dirs_exist_ok=True)
+            shutil.copytree(backup / str(node), self.rig.disk(node), dirs_exist_ok=True)
             self.start(node)
         in_parallel(self._await_boot, self.rig.nodes)
 
-    def _form_cluster(self) -> None:
-        from tests.bench.drills.amqp import Session, attempt
-
+    def _configure(self) -> None:
         for name, text in ((_COOKIE_FILE.name, _COOKIE), ("plugins", "[]."), ("env", "")):
             (WORK / name).write_text(text)
         (WORK / "rabbitmq.conf").write_text(_CONFIGURATION)
         _COOKIE_FILE.chmod(0o600)
+        _TLS_FILE.write_text(f"[{{server, {_TLS_OPTIONS}}}, {{client, {_TLS_OPTIONS}}}].")
+        if self._shell is not None:
+            self._shell.close()
+        options = f"{self._vm_options()} -kernel net_ticktime 5"
+        self._shell = ErlangShell(options.split(), self._environment())
+
+    def _form_cluster(self) -> None:
+        from tests.bench.drills.amqp import Session, attempt
+
         for node in self.rig.nodes:
             self.start(node)
         in_parallel(self._await_boot, self.rig.nodes)
@@ -111,13 +131,15 @@ class Drill(System):
             self._evaluate(1, _MIRROR)
             self._queues = _QUEUES | {"mirrored": "classic"}
 
-        async def fill(queue: str, session: Session) -> None:
-            await session.declare_queue(queue, {"x-queue-type": self._queues[queue]})
-            await session.publish(queue, _MESSAGES)
+        types = {**self._queues, "journal": "quorum"}
 
-        for queue in self._queues:
-            host = self.rig.host(1 if queue == "jobs" else 2)
-            if error := asyncio.run(attempt(host, partial(fill, queue), 60)):
+        async def fill(queue: str, session: Session) -> None:
+            await session.declare_queue(queue, {"x-queue-type": types[queue]})
+            await session.publish(queue, [b"x"] * _MESSAGES)
+
+        for queue in types:
+            endpoint = self.rig.endpoint(1 if queue == "jobs" else 2, PORT)
+            if error := asyncio.run(attempt(endpoint, partial(fill, queue), 60)):
                 raise RigError(f"cannot fill {queue}: {error}")
 
     def start(self, node: int) -> None:
@@ -130,7 +152,8 @@ class Drill(System):
             "MNESIA_BASE": str(self.rig.disk(node)),
             "LOG_BASE": str(self.rig.home(node)),
             "LOGS": "-",
-            "SERVER_ADDITIONAL_ERL_ARGS": _VM_OPTIONS,
+            "SERVER_ADDITIONAL_ERL_ARGS": self._vm_options(),
+            "NODE_PORT": str(self.rig.port(node, PORT)),
         }
         environment = {f"RABBITMQ_{name}": value for name, value in settings.items()}
         environment |= {"RUNNING_UNDER_SYSTEMD": "1", "ERL_CRASH_DUMP_SECONDS": "0"}
@@ -139,10 +162,41 @@ class Drill(System):
         )
 
     def address(self, nodes: Sequence[int]) -> str:
-        return "erlang://" + ",".join(map(self.name, nodes))
+        names = ",".join(map(self.name, nodes))
+        if self.rig.layout.uses_tls:
+            return f"erlangs://{names}?cacert={CA}&cert={CERTIFICATE}&key={KEY}"
+        return f"erlang://{names}"
 
     def name(self, node: int) -> str:
-        return f"rabbit@n{node}"
+        prefix = "rabbit" if self.rig.machine(node) == node else "hare"
+        return f"{prefix}@{self.host_name(node)}"
+
+    def host_name(self, node: int) -> str:
+        return f"n{self.rig.machine(node)}"
+
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        from tests.bench.drills.journals.rabbitmq import RabbitConnection
+
+        endpoint, disk = self.rig.endpoint(node, PORT), self.rig.disk(node)
+        return RabbitConnection(endpoint, disk, journal, label, is_stream=journal == "events")
+
+    def discard_journals(self) -> None:
+        from tests.bench.drills.amqp import attempt
+
+        purge = attempt(self.rig.endpoint(1, PORT), lambda session: session.purge("journal"), 30)
+        if error := asyncio.run(purge):
+            raise RigError(f"cannot purge the journal: {error}")
+
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        """Never choose node 1, whose loss is unsafe in any case because of its classic queue."""
+        if self.rig.layout.shares_hosts:
+            return 3, 2
+        replica = next(node for node in candidates if node != 1)
+        return (2, 3) if replica == 2 else (3, 2)
+
+    def stall(self, node: int) -> None:
+        """Suspend the write-ahead log of a broker's quorum queues, as a hung disk would."""
+        self._evaluate(node, "sys:suspend(ra_log_wal)")
 
     def requests(self, node: int) -> list[Request]:
         from tests.bench.drills.amqp import Session, attempt
@@ -158,8 +212,10 @@ class Drill(System):
                 await session.get(request.subject)
 
         async def send_all() -> list[str]:
-            host = self.rig.host(node)
-            return await asyncio.gather(*(attempt(host, partial(send, each)) for each in planned))
+            endpoint = self.rig.endpoint(node, PORT)
+            return await asyncio.gather(
+                *(attempt(endpoint, partial(send, each)) for each in planned)
+            )
 
         planned = [Request(operation, q) for operation in ("read", "write") for q in self._queues]
         planned.append(Request("write", "metadata"))
@@ -187,15 +243,13 @@ class Drill(System):
         return not self._defects()
 
     def await_detection(self, faults: Sequence[Fault]) -> None:
-        """Wait until a broker with an empty disk has booted, or until Erlang's heartbeats (net
-        ticks) have detected an unresponsive peer.
+        """Wait until the restarted brokers have booted, or until Erlang's heartbeats (net ticks)
+        have detected an unresponsive peer.
         """
-        for fault in faults:
-            if fault.kind == "empty-disk" and fault.nodes[0] in self.rig.running():
-                with suppress(RigError):  # The broker might exit or hang, which `status` must show.
-                    self._await_boot(fault.nodes[0], 25)
-        kinds = {fault.kind for fault in faults}
-        if kinds & {"pause", "link", "split"} and "kill" not in kinds:
+        for node in targets(faults, "empty-disk", "restore", *MOVES):
+            with suppress(RigError):  # The broker might exit or hang, which `status` must show.
+                self._await_boot(node, 40)
+        if targets(faults, "pause", "link", "split") and not targets(faults, *KILLS):
             sleep(5)
 
     def repair(self, faults: Sequence[Fault]) -> None:
@@ -204,6 +258,8 @@ class Drill(System):
         """
         if any(fault.kind == "empty-disk" for fault in faults):
             raise BeyondRepairError("a broker has lost its queues and its membership")
+        for node in set(targets(faults, "stall")).intersection(self.rig.running()):
+            self._evaluate(node, "sys:resume(ra_log_wal)")
         uses_mnesia = "mirrored" in self._queues
         damaging = ("full-disk", "pause", "link", "split") if uses_mnesia else ("full-disk",)
         for node in {n for fault in faults if fault.kind in damaging for n in fault.nodes}:
@@ -245,18 +301,15 @@ class Drill(System):
 
         until(has_ended, f"n{node} to start", within_s)
 
+    def _vm_options(self) -> str:
+        if self.rig.layout.uses_tls:
+            return f"{_VM_OPTIONS} -proto_dist inet_tls -ssl_dist_optfile {_TLS_FILE}"
+        return _VM_OPTIONS
+
     def _environment(self) -> dict[str, str]:
         programs = f"{self.server}/bin:{self.server}/lib/erlang/bin:" if self.server else ""
         return {"HOME": str(WORK), "PATH": programs + os.environ["PATH"]}
 
     def _evaluate(self, node: int, expression: str, timeout_s: float = 300) -> str:
-        """Evaluate an Erlang expression on a broker. This is a much cheaper equivalent of
-        `rabbitmqctl eval`.
-        """
-        command = ["erl_call", "-R", "-sname", self.name(node), "-c", _COOKIE, "-e"]
-        reply = self.rig.run(
-            command, env=self._environment(), stdin=f"{expression}.\n", timeout_s=timeout_s
-        ).strip()
-        if not reply.startswith("{ok,"):
-            raise RigError(f"n{node}: {reply[:300]}")
-        return reply.removeprefix("{ok,").removesuffix("}").strip()
+        assert self._shell is not None
+        return self._shell.evaluate(self.name(node), expression, timeout_s)

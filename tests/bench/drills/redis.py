@@ -10,9 +10,13 @@ from contextlib import suppress
 from functools import cache
 from typing import Final
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.faults import LAGS, Fault, targets
+from tests.bench.drills.journals.connection import Connection
+from tests.bench.drills.journals.redis import RedisConnection
+from tests.bench.drills.redis_client import RedisClient
 from tests.bench.drills.rig import RigError, in_parallel, until
-from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
+from tests.bench.drills.system import BeyondRepairError, DataStore, Request, Switch
+from tests.bench.drills.tls import CA, CERTIFICATE, KEY
 
 PORT: Final = 6379
 TAGS: Final = ("b", "c", "a")
@@ -21,6 +25,7 @@ _VALUE: Final = "x" * 5_000
 """A value that is larger than a disk block, so that a full disk rejects the first write."""
 _CONFIGURATION: Final = """\
 bind {host}
+port {port}
 protected-mode no
 dir {disk}
 save ""
@@ -32,26 +37,42 @@ repl-ping-replica-period 1
 repl-timeout 4
 repl-diskless-sync-delay 0
 """
+_TLS_CONFIGURATION: Final = f"""\
+port 0
+tls-port {{port}}
+tls-cluster yes
+tls-replication yes
+tls-ca-cert-file {CA}
+tls-cert-file {CERTIFICATE}
+tls-key-file {KEY}
+"""
+_SHARDS: Final = ((1, 2, range(5461)), (3, 6, range(5461, 10923)), (5, 4, range(10923, 16384)))
+"""The first master, the replica and the slots of each shard. If nodes share hosts, one host has both
+copies of the first shard.
+"""
 
 
 @cache
-def _program(suffix: str, directory: str | None = None) -> str | None:
-    names = (f"valkey-{suffix}", f"redis-{suffix}")
+def _program(directory: str | None = None) -> str | None:
+    names = ("valkey-server", "redis-server")
     return next(filter(None, (shutil.which(name, path=directory) for name in names)), None)
 
 
-class Drill(System):
+class Drill(DataStore):
     node_count = 6
     detection_s = 6.0
     recovery_s = 60.0
+    journals = TAGS
+    replication_window_s = 5.0
     settings = (
-        "redis-cli -c sends GET and SET to the master of each range, without WAIT. "
-        "cluster-node-timeout is 2 s, and repl-timeout is 4 s."
+        "redis-py sends GET and SET to the master of each range, without WAIT. "
+        "cluster-node-timeout is 2 s, and repl-timeout is 4 s, or 60 s while a replica lags."
     )
+    _client: RedisClient
 
     @classmethod
     def is_installed(cls) -> bool:
-        return bool(_program("server") and _program("cli"))
+        return bool(_program())
 
     def version(self) -> str:
         info = self._info(1)
@@ -60,43 +81,74 @@ class Drill(System):
         return f"Redis {info['redis_version']}"
 
     def create(self) -> None:
+        self._client = RedisClient(uses_tls=self.rig.layout.uses_tls)
+        in_parallel(self.start, self.rig.nodes)
         for node in self.rig.nodes:
-            self.start(node)
-        addresses = [f"{self.rig.host(node)}:{PORT}" for node in self.rig.nodes]
-        options = ("--cluster-replicas", "1", "--cluster-yes")
-        self.rig.run([self._path("cli"), "--cluster", "create", *addresses, *options])
+            self._say(node, "CLUSTER", "SET-CONFIG-EPOCH", str(node))
+        for master, _, slots in _SHARDS:
+            self._say(master, "CLUSTER", "ADDSLOTS", *map(str, slots))
+        for node in self.rig.nodes[1:]:
+            self._meet(node, 1)
+        for master, replica, _ in _SHARDS:
+            self._replicate(replica, self._say(master, "CLUSTER", "MYID"))
         until(self.is_whole, "the replicas")
-        self._batch(1, [f"SET {{{tag}}}{n} {n}" for tag in TAGS for n in range(100)])
+        for tag in TAGS:
+            commands = [("SET", f"{{{tag}}}{number}", number) for number in range(100)]
+            self._client.send(self.rig.endpoint(1, PORT), *commands)
 
     def start(self, node: int) -> None:
         file = self.rig.home(node) / "redis.conf"
-        file.write_text(_CONFIGURATION.format(host=self.rig.host(node), disk=self.rig.disk(node)))
-        self.rig.spawn(node, [self._path("server"), file])
+        template = _CONFIGURATION + (_TLS_CONFIGURATION if self.rig.layout.uses_tls else "")
+        host, port = self.rig.host(node), self.rig.port(node, PORT)
+        file.write_text(template.format(host=host, port=port, disk=self.rig.disk(node)))
+        self.rig.spawn(node, [self._path(), file])
         until(lambda: self._say(node, "PING") == "PONG", f"n{node} to start", 30)
 
     def address(self, nodes: Sequence[int]) -> str:
-        return "redis://" + ",".join(f"{self.rig.host(node)}:{PORT}" for node in nodes)
+        endpoints = ",".join(self.rig.endpoint(node, PORT) for node in nodes)
+        if self.rig.layout.uses_tls:
+            files = f"ssl_ca_certs={CA}&ssl_certfile={CERTIFICATE}&ssl_keyfile={KEY}"
+            return f"rediss://{endpoints}?{files}"
+        return f"redis://{endpoints}"
 
     def name(self, node: int) -> str:
+        if self.rig.layout.shares_hosts:
+            return self.rig.endpoint(node, PORT).replace(":", "-")
         return self.rig.host(node)
+
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        return RedisConnection(self._client, self.rig.endpoint(node, PORT), f"{{{journal}}}journal")
+
+    def discard_journals(self) -> None:
+        for tag in TAGS:
+            self._say(1, "DEL", f"{{{tag}}}journal")
+
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        replicas = [node for node in candidates if self._info(node)["role"] == "slave"]
+        pairs = [(node, self._master_of(node)) for node in replicas]
+        # The traffic within a host can't be throttled.
+        return min(pairs, key=lambda pair: self.rig.host(pair[0]) == self.rig.host(pair[1]))
+
+    def stall(self, node: int) -> None:
+        master = self._master_of(node)
+        self._set_replication_timeout(60)
+        self.rig.drop(node, [master], f"tcp sport {self.rig.port(master, PORT)}")
+
+    def slow_down(self, node: int) -> None:
+        master = self._master_of(node)
+        self._set_replication_timeout(60)
+        self.rig.throttle(node, [master], self.rig.port(master, PORT))
 
     def requests(self, node: int) -> list[Request]:
         def send(operation: str) -> Request:
-            """Send one command to each master's slot range. All commands share one client process,
-            to save CPU time.
-            """
-            command, expected = ("GET {%s}7", "7")
-            if operation == "write":
-                command, expected = f"SET {{%s}}through-{node} {_VALUE}", "OK"
-            commands = [command % tag for tag in TAGS]
             try:
-                try:
-                    output = self._batch(node, commands, timeout_s=3)
-                except RigError:  # On a busy machine, the client itself can be slow.
-                    output = self._batch(node, commands, timeout_s=9)
-            except RigError as error:
-                return Request(operation, "all ranges", str(error).rpartition(": ")[2])
-            replies = [line for line in output.splitlines() if not line.startswith("-> Redirected")]
+                if operation == "read":
+                    expected, replies = "7", [self._say(node, "GET", f"{{{tag}}}7") for tag in TAGS]
+                else:
+                    keys = [f"{{{tag}}}through-{node}" for tag in TAGS]
+                    expected, replies = "OK", [self._say(node, "SET", key, _VALUE) for key in keys]
+            except RigError as failure:
+                return Request(operation, "all ranges", str(failure))
             error = "" if replies == [expected] * len(TAGS) else f"the replies are {replies}"
             return Request(operation, "all ranges", error)
 
@@ -121,10 +173,9 @@ class Drill(System):
 
     def is_whole(self) -> bool:
         for node in self.rig.nodes:
-            lines = self._batch(
-                node, ["CLUSTER NODES", "INFO replication", "CLUSTER INFO"]
-            ).splitlines()
-            table = [line.split() for line in lines if "@" in line]
+            lines = self._say(node, "INFO", "replication").splitlines()
+            lines += self._say(node, "CLUSTER", "INFO").splitlines()
+            table = self._table(node)
             flags = sorted(row[2].removeprefix("myself,") for row in table)
             if flags != ["master"] * 3 + ["slave"] * 3 or any(r[7] != "connected" for r in table):
                 return False
@@ -137,6 +188,8 @@ class Drill(System):
         for node in {f.nodes[0] for f in faults if f.kind == "full-disk"} & {*self.rig.running()}:
             self._rewrite_log(node)
         super().repair(faults)
+        if targets(faults, *LAGS):
+            self._set_replication_timeout(4)
         emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
         if not emptied:
             return
@@ -172,24 +225,35 @@ class Drill(System):
         """Make an empty node a replica of a master that currently has no replica."""
         table = self._table(member)
         master = next(r[0] for r in table if r[8:] and all(other[3] != r[0] for other in table))
-        self._say(node, "CLUSTER", "MEET", self.rig.host(member), str(PORT))
-        until(lambda: self._say(node, "CLUSTER", "REPLICATE", master), f"n{node} to join", 30)
+        self._meet(node, member)
+        self._replicate(node, master)
         until(lambda: any(r[3] == master for r in self._table(member)), f"n{node}'s role", 30)
 
-    def _path(self, suffix: str) -> str:
-        path = _program(suffix, self.server)
+    def _meet(self, node: int, member: int) -> None:
+        self._say(node, "CLUSTER", "MEET", *self.rig.endpoint(member, PORT).split(":"))
+
+    def _replicate(self, node: int, master_id: str) -> None:
+        until(lambda: self._say(node, "CLUSTER", "REPLICATE", master_id), f"n{node} to join", 30)
+
+    def _master_of(self, replica: int) -> int:
+        info = self._info(replica)
+        nodes = {self.rig.endpoint(node, PORT): node for node in self.rig.nodes}
+        if info["role"] != "slave":
+            raise RigError(f"n{replica} is no longer a replica")
+        return nodes[f"{info['master_host']}:{info['master_port']}"]
+
+    def _set_replication_timeout(self, seconds: int) -> None:
+        for node in self.rig.running():
+            self._say(node, "CONFIG", "SET", "repl-timeout", str(seconds))
+
+    def _path(self) -> str:
+        path = _program(self.server)
         if path is None:
-            raise RigError(f"{self.server} contains no redis-{suffix} or valkey-{suffix}")
+            raise RigError(f"{self.server} contains no redis-server or valkey-server")
         return path
 
     def _say(self, node: int, *words: str) -> str:
-        command = [self._path("cli"), "-e", "-h", self.rig.host(node), *words]
-        return self.rig.run(command, timeout_s=20).strip()
-
-    def _batch(self, node: int, commands: Sequence[str], timeout_s: float = 20) -> str:
-        """Send commands through a node, following redirections, and return all replies."""
-        client = [self._path("cli"), "-c", "-h", self.rig.host(node)]
-        return self.rig.run(client, stdin="\n".join(commands) + "\n", timeout_s=timeout_s)
+        return str(self._client.send(self.rig.endpoint(node, PORT), words)).strip()
 
     def _info(self, node: int) -> dict[str, str]:
         fields = (line.partition(":") for line in self._say(node, "INFO").splitlines())

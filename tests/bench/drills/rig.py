@@ -6,6 +6,7 @@ created inside them. Nothing is reachable from there except the nodes, and the k
 processes, links and disks when the command ends.
 
 Node N has the address 10.0.0.(10+N) and the host name nN, so all nodes can use their default ports.
+If the layout shares hosts, each even node runs in the preceding node's namespace, on other ports.
 The drill itself has the address 10.0.0.1, and reaches every node regardless of blocked links.
 """
 
@@ -22,7 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic, sleep
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -43,9 +44,16 @@ class RigError(Exception):
     """A step of the test harness itself failed, so the test round is inconclusive."""
 
 
+class Layout(NamedTuple):
+    """The properties of a cluster that are fixed when it is created."""
+
+    shares_hosts: bool = False
+    uses_tls: bool = False
+
+
 def is_supported() -> bool:
     """Return whether this machine can create the namespaces."""
-    tools = ("setpriv", "unshare", "nsenter", "ip", "nft")
+    tools = ("setpriv", "unshare", "nsenter", "ip", "tc", "nft")
     if sys.platform != "linux" or not all(shutil.which(tool, path=_PATH) for tool in tools):
         return False
     return subprocess.run([*_UNSHARE, "true"], capture_output=True).returncode == 0
@@ -102,14 +110,16 @@ class Rig:
     def __init__(self, count: int, disk_mb: int) -> None:
         self.nodes = tuple(range(1, count + 1))
         self.paused: set[int] = set()
+        self.layout = Layout()
         self._disk_mb = disk_mb
+        self._moved: set[int] = set()
+        self._throttled: set[int] = set()
+        self._blocked: set[tuple[int, int]] = set()
         self._filtered: set[int] = set()
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self.run(["mount", "-t", "tmpfs", "drill", "/run"])
         WORK.mkdir()
-        names = [f"127.0.0.1 localhost {socket.gethostname()}"]
-        names += [f"{self.host(node)} n{node}" for node in self.nodes]
-        (WORK / "hosts").write_text("\n".join(names) + "\n")
+        self._write_host_names()
         script = [
             f"mount --bind {WORK}/hosts /etc/hosts",
             "ip link set lo up",
@@ -130,9 +140,30 @@ class Rig:
             ]
         self.run(["sh", "-ec", "\n".join(script)])
 
+    def machine(self, node: int) -> int:
+        """Return the number of a node's host, which is that of the host's first node."""
+        return node - 1 if self.layout.shares_hosts and node % 2 == 0 else node
+
+    def with_neighbours(self, nodes: Iterable[int]) -> tuple[int, ...]:
+        """Return all nodes on the hosts of the given nodes."""
+        machines = set(map(self.machine, nodes))
+        return tuple(node for node in self.nodes if self.machine(node) in machines)
+
+    def possible_addresses(self, machine: int) -> tuple[str, str]:
+        """Return the initial IP address of a host, and its address after `change_address`."""
+        return f"10.0.0.{10 + machine}", f"10.0.0.{210 + machine}"
+
     def host(self, node: int) -> str:
         """Return the IP address of a node."""
-        return f"10.0.0.{10 + node}"
+        initial, changed = self.possible_addresses(self.machine(node))
+        return changed if self.machine(node) in self._moved else initial
+
+    def port(self, node: int, default: int) -> int:
+        """Return the port that a node uses in place of a default port."""
+        return default + 100 * (node - self.machine(node))
+
+    def endpoint(self, node: int, default_port: int) -> str:
+        return f"{self.host(node)}:{self.port(node, default_port)}"
 
     def home(self, node: int) -> Path:
         """Return the directory for a node's configuration, which no fault affects."""
@@ -193,12 +224,13 @@ class Rig:
 
     def running(self) -> list[int]:
         """Return the nodes whose server has neither exited nor been paused."""
-        alive = (node for node, process in self._processes.items() if process.poll() is None)
+        alive = (node for node, process in self._processes.copy().items() if process.poll() is None)
         return sorted(set(alive) - self.paused)
 
     def listens(self, node: int, port: int) -> bool:
-        """Return whether a node accepts connections on a port."""
-        with suppress(OSError), socket.create_connection((self.host(node), port), timeout=2):
+        """Return whether a node accepts connections on its equivalent of a default port."""
+        address = self.host(node), self.port(node, port)
+        with suppress(OSError), socket.create_connection(address, timeout=2):
             return True
         return False
 
@@ -218,18 +250,67 @@ class Rig:
         self.paused.discard(node)
 
     def block(self, side: Sequence[int], other_side: Sequence[int]) -> None:
-        """Silently drop all packets between two groups of nodes, in both directions."""
+        """Silently drop all packets between the hosts of two groups of nodes, in both directions."""
         for nodes, peers in ((side, other_side), (other_side, side)):
-            rule = f"ip saddr {{ {', '.join(map(self.host, peers))} }} drop"
-            table = f"table ip drill {{\nchain input {{\ntype filter hook input priority 0\n{rule}\n}}\n}}\n"
             for node in nodes:
-                self._filtered.add(node)
-                self.run(["nft", "-f", "-"], on=node, stdin=table)
+                self.drop(node, peers)
+                self._blocked.update((self.machine(node), self.machine(peer)) for peer in peers)
+
+    def is_blocked(self, node: int, peer: int) -> bool:
+        return (self.machine(node), self.machine(peer)) in self._blocked
+
+    def drop(self, node: int, peers: Sequence[int], condition: str = "") -> None:
+        """Drop the packets from some peers to a node's host that meet an nftables condition."""
+        rule = f"ip saddr {{ {', '.join({*map(self.host, peers)})} }} {condition} drop"
+        table = f"table ip drill {{\nchain input {{\ntype filter hook input priority 0\n{rule}\n}}\n}}\n"
+        self._filtered.add(node)
+        self.run(["nft", "-f", "-"], on=node, stdin=table)
+
+    def throttle(self, node: int, peers: Sequence[int], source_port: int | None = None) -> None:
+        """Limit the traffic from peers on other hosts to a node's host to 512 kbit/s."""
+        device = f"dev v{self.machine(node)}"
+        script = [
+            f"qdisc add {device} root handle 1: htb",
+            f"class add {device} parent 1: classid 1:1 htb rate 512kbit",
+            # A short queue keeps the delay below the heartbeat timeouts.
+            f"qdisc add {device} parent 1:1 tbf rate 512kbit burst 4k limit 16k",
+        ]
+        for peer in peers:
+            match = f"match ip src {self.host(peer)}"
+            if source_port is not None:
+                match += f" match ip sport {source_port} 0xffff"
+            script.append(f"filter add {device} parent 1: protocol ip u32 {match} flowid 1:1")
+        self._throttled.add(self.machine(node))
+        self.run(["tc", "-batch", "-"], stdin="\n".join(script) + "\n")
 
     def unblock(self) -> None:
         """Restore all links."""
+        self._blocked.clear()
         while self._filtered:
             self.run(["nft", "flush", "ruleset"], on=self._filtered.pop())
+        while self._throttled:
+            self.run(["tc", "qdisc", "delete", "dev", f"v{self._throttled.pop()}", "root"])
+
+    def change_address(self, machine: int) -> None:
+        """Give a host the other of its two IP addresses, and make its name resolve to that."""
+        self.run(["ip", "address", "delete", f"{self.host(machine)}/24", "dev", "eth0"], on=machine)
+        self._moved ^= {machine}
+        self.run(["ip", "address", "add", f"{self.host(machine)}/24", "dev", "eth0"], on=machine)
+        self._write_host_names()
+
+    def back_up(self, node: int) -> None:
+        """Copy the disk of a running node atomically, as a snapshot of its volume would."""
+        shutil.rmtree(self.home(node) / "backup", ignore_errors=True)
+        self.pause(node)
+        try:
+            self.run(["cp", "-a", self.disk(node), self.home(node) / "backup"])
+        finally:
+            self.resume(node)
+
+    def restore(self, node: int) -> None:
+        """Kill a node's server, and replace its data with the copy from `back_up`."""
+        self.empty_disk(node)
+        self.run(["cp", "-aT", self.home(node) / "backup", self.disk(node)])
 
     def empty_disk(self, node: int) -> None:
         """Kill a node's server, and delete all of its data."""
@@ -248,12 +329,22 @@ class Rig:
         (self.disk(node) / "filler").unlink(missing_ok=True)
         self._resize(node, self._disk_mb)
 
-    def reset(self) -> None:
-        """Kill all servers, and restore all links and disks to their initial state."""
+    def reset(self, layout: Layout | None = None) -> None:
+        """Kill all servers, and restore all links, disks and addresses to their initial state."""
         self.unblock()
         for node in self.nodes:
             self.empty_disk(node)
             self.free_disk(node)
+        for machine in sorted(self._moved):
+            self.change_address(machine)
+        if layout is not None:
+            self.layout = layout
+            self._write_host_names()
+
+    def _write_host_names(self) -> None:
+        names = [f"127.0.0.1 localhost {socket.gethostname()}"]
+        names += [f"{self.host(node)} n{node}" for node in self.nodes if self.machine(node) == node]
+        (WORK / "hosts").write_text("\n".join(names) + "\n")
 
     def _resize(self, node: int, size_mb: int) -> None:
         options = f"remount,size={size_mb}m"
@@ -264,4 +355,4 @@ class Rig:
             os.killpg(self._processes[node].pid, number)
 
     def _enter(self, node: int | None) -> tuple[str, ...]:
-        return () if node is None else ("nsenter", f"--net=/run/netns/n{node}")
+        return () if node is None else ("nsenter", f"--net=/run/netns/n{self.machine(node)}")

@@ -14,10 +14,21 @@ from random import Random
 from time import monotonic, sleep
 from typing import Final
 
-from tests.bench.drills.faults import Fault, draw
-from tests.bench.drills.rig import ROOT, WORK, RigError, in_parallel, until
-from tests.bench.drills.rules import Experience, Report, Violation, judge_prediction, judge_verdict
-from tests.bench.drills.system import BeyondRepairError, Json, System
+from tests.bench.drills.faults import KILLS, LAGS, MOVES, Fault, draw, targets
+from tests.bench.drills.journals.writer import Replicas, Writer
+from tests.bench.drills.rig import WORK, Layout, RigError, in_parallel, until
+from tests.bench.drills.rules import (
+    LAG_LIMIT_S,
+    Damage,
+    Experience,
+    Report,
+    Violation,
+    judge_prediction,
+    judge_replicas,
+    judge_verdict,
+)
+from tests.bench.drills.system import BeyondRepairError, DataStore, Json, System
+from tests.bench.drills.tls import create_certificates
 
 ATTEMPTS: Final = 5
 """Maximum number of times to compare `status` with the results of client requests. The comparison
@@ -25,13 +36,21 @@ is repeated if those results change while `status` runs.
 """
 
 
-def create_cluster(system: System) -> None:
+def create_cluster(system: System, layout: Layout | None = None) -> None:
     """Stop all servers in the test environment, create a new cluster, and wait until it
     is healthy.
     """
-    system.rig.reset()
+    system.rig.reset(layout)
+    if system.rig.layout.uses_tls:
+        create_certificates(system.rig)
     system.create()
     _await_recovery(system)
+
+
+def save_logs(directory: Path) -> None:
+    directory.mkdir(exist_ok=True)
+    for log in WORK.glob("*.log"):
+        shutil.copy(log, directory)
 
 
 def _experience(system: System) -> Experience:
@@ -58,12 +77,18 @@ class Round:
     harness fails before the cycle is complete.
     """
 
-    def __init__(self, system: System, seed: int, kinds: Sequence[str] | None) -> None:
+    def __init__(self, system: DataStore, seed: int, kinds: Sequence[str], product: Path) -> None:
         self.system, self.rig, self.seed = system, system.rig, seed
         random = Random(seed)
-        self.faults = draw(random, self.rig.nodes, sorted(system.switches()), kinds)
+        self._product = product
+        self._drawn = draw(random, system, kinds)
+        self.faults = [fault for fault in self._drawn if fault.kind != "load"]
+        self._is_under_load = "load" in kinds
         self._entry_order = random.sample(self.rig.nodes, len(self.rig.nodes))
         self._avoids_stopped_entry = random.random() < 0.85
+        lagging = self.rig.with_neighbours(targets(self.faults, *LAGS, "restore"))
+        entries = sorted(self._entry_order, key=lambda node: node in lagging)
+        self._writer = Writer(system, entries, is_heavy=self._is_under_load)
         self.violations: list[Violation] = []
         self.void = ""
         """The reason that the round couldn't be completed, or an empty string."""
@@ -74,7 +99,11 @@ class Round:
         """Run the round, and return its result as one JSON record for rounds.jsonl."""
         began = monotonic()
         try:
-            self._inject_and_judge()
+            try:
+                self._writer.start()
+                self._inject_and_judge()
+            finally:
+                self._writer.stop()
             if self.faults:
                 self._repair()
                 self._judge_recovery()
@@ -83,7 +112,8 @@ class Round:
         return {
             "seed": self.seed,
             "result": "failed" if self.violations else "void" if self.void else "passed",
-            "faults": list(map(str, self.faults)),
+            "faults": list(map(str, self._drawn)),
+            "writes": len(self._writer.writes),
             **self._summary,
             "violations": [violation._asdict() for violation in dict.fromkeys(self.violations)],
             "void": self.void,
@@ -92,27 +122,59 @@ class Round:
 
     def save(self, directory: Path) -> None:
         """Save the output of every `status` command, the failed requests and the servers' logs."""
-        directory.mkdir(exist_ok=True)
+        save_logs(directory)
         (directory / "trace.json").write_text(json.dumps(self._trace, indent=1))
-        for log in WORK.glob("*.log"):
-            shutil.copy(log, directory)
 
     def _inject_and_judge(self) -> None:
-        others = [fault for fault in self.faults if fault.kind != "kill"]
-        victims = [fault.nodes[0] for fault in self.faults if fault.kind == "kill"]
+        others = [fault for fault in self.faults if fault.kind not in KILLS]
         for fault in others:
             self._inject(fault)
+        lag_is_due_at = monotonic() + LAG_LIMIT_S + 1
         self._await_detection(others)
-        prediction = None
-        if victims:
-            if others:  # Some faults, such as a full disk, take effect only with a request.
-                _experience(self.system)
-            names = ",".join(map(self.system.name, victims))
-            prediction = self._status(self.rig.nodes, "--without", names)
-            self._summary["without"] = (prediction.document.get("without") or {}).get("outcome")
-            for node in victims:
-                self.rig.kill(node)
-            self._await_detection(self.faults)
+        if self._is_under_load or targets(others, *LAGS, "restore"):
+            sleep(max(lag_is_due_at - monotonic(), 0))
+        if targets(self.faults, *KILLS):
+            self._predict_and_kill(had_faults=bool(others))
+        else:
+            self._judge_verdicts()
+
+    def _predict_and_kill(self, *, had_faults: bool) -> None:
+        if had_faults:  # Some faults, such as a full disk, take effect only with a request.
+            _experience(self.system)
+        names = {*map(self.system.name, targets(self.faults, "kill"))}
+        names.update(map(self.system.host_name, targets(self.faults, "kill-host")))
+        prediction = self._status(self.rig.nodes, "--without", ",".join(sorted(names)))
+        self._summary["without"] = (prediction.document.get("without") or {}).get("outcome")
+        if prediction.document and not had_faults and not prediction.says_healthy:
+            self.violations.append(Violation("not-healthy", prediction.verdict))
+        replicas = self._judge_replicas([prediction])
+        killed_at = monotonic()
+        for node in targets(self.faults, *KILLS):
+            self.rig.kill(node)
+        self._await_detection(self.faults)
+        client = self._judge_verdicts()
+        damage = Damage(round(self._writer.longest_gap_s(killed_at), 1))
+        self._summary["gap_s"] = damage.longest_gap_s
+        if not client.failing:
+            # The prediction isn't responsible for writes that an earlier fault destroyed.
+            lost = self._writer.lost() - replicas.destroyed()
+            if (window_s := self.system.replication_window_s) is not None:
+                lost = {w for w in lost if w.acknowledged_at < prediction.began_at - window_s}
+            damage = damage._replace(lost=len(lost))
+            self._summary["lost"] = damage.lost
+        self.violations += judge_prediction(prediction, client, damage, had_faults=had_faults)
+
+    def _judge_replicas(self, reports: Sequence[Report]) -> Replicas:
+        """Read the replicas, and compare them with the verdicts that `status` has just given."""
+        replicas = self._writer.read_replicas()
+        for report in reports:
+            behind = replicas.behind(report.began_at - LAG_LIMIT_S)
+            self._summary.setdefault("behind", {}).update(behind)
+            if self.system.exposes_lag(self.faults):
+                self.violations += judge_replicas(report, behind)
+        return replicas
+
+    def _judge_verdicts(self) -> Experience:
         client, reports, readable = self._compare()
         self._summary |= {
             "failing": sorted(client.failing),
@@ -125,13 +187,21 @@ class Round:
         }
         for report in reports:
             self.violations += judge_verdict(self.system, self.faults, client, report, readable)
-        if prediction is not None:
-            self.violations += judge_prediction(prediction, client, bool(others))
+        return client
 
     def _inject(self, fault: Fault) -> None:
         node = fault.nodes[0]
         if fault.kind == "switch":
             self.system.switches()[fault.switch].turn_on(node)
+        elif fault.kind == "stall":
+            self.system.stall(node)
+        elif fault.kind == "slow":
+            self.system.slow_down(node)
+            self._writer.write_backlog()
+        elif fault.kind == "restore":
+            self.system.restore_old_copy(node)
+        elif fault.kind in MOVES:
+            self.system.move(fault.nodes)
         elif fault.kind == "empty-disk":
             self.rig.empty_disk(node)
             self.system.start(node)
@@ -162,8 +232,12 @@ class Round:
         for _ in range(ATTEMPTS):
             before, readable = after, self._readable()
             entries = [n for n in self._entry_order if n in readable and self._avoids_stopped_entry]
-            listings = ((entries or self._entry_order)[:1], self.rig.nodes)
-            reports = [*in_parallel(self._status, map(tuple, listings)).values()]
+            listings = (
+                self.system.shortest_listing((entries or self._entry_order)[0]),
+                self.rig.nodes,
+            )
+            reports = [*in_parallel(self._status, listings).values()]
+            self._judge_replicas(reports)
             after = _experience(self.system)
             self._trace.append({"before": before.failures(), "after": after.failures()})
             is_steady = before.failing == after.failing and readable == self._readable()
@@ -186,21 +260,34 @@ class Round:
                 self.rig.resume(node)
             elif fault.kind == "full-disk":
                 self.rig.free_disk(node)
+            elif fault.kind in MOVES and not self.system.adopts_new_addresses:
+                self.system.move(fault.nodes)
             elif fault.kind == "switch" and node in self.rig.running():
                 self.system.switches()[fault.switch].turn_off(node)
         try:
             self.system.repair(self.faults)
             _await_recovery(self.system)
+            self._await_equal_replicas()
         except BeyondRepairError as error:
             self._summary["rebuilt"] = str(error)
             create_cluster(self.system)
+
+    def _await_equal_replicas(self) -> None:
+        """Wait for the replicas to catch up. If they don't, `status` must report that."""
+        if not self.system.exposes_lag(self.faults):
+            return
+        try:
+            until(lambda: not self._writer.read_replicas().behind(monotonic()), "the replicas", 45)
+        except RigError:
+            self._judge_replicas([self._status(self.rig.nodes)])
+            raise BeyondRepairError("a replica didn't catch up") from None
 
     def _judge_recovery(self) -> None:
         """Check that `status` reports a healthy cluster after the repair. The nodes may take up to
         `detection_s` seconds to notice the recovery.
         """
         deadline = monotonic() + self.system.detection_s
-        listings = [self.rig.nodes, (self._entry_order[0],)]
+        listings = [self.rig.nodes, self.system.shortest_listing(self._entry_order[0])]
         for _ in range(ATTEMPTS):
             is_due = monotonic() >= deadline
             reports = in_parallel(self._status, listings)
@@ -217,14 +304,20 @@ class Round:
     def _status(self, listed: Sequence[int], *options: str) -> Report:
         arguments = (self.system.address(listed), *self.system.status_options, *options)
         environment = [f"{name}={value}" for name, value in self.system.status_environment.items()]
-        command = ["env", *environment, sys.executable, ROOT / "masterless.py", "status", "--json"]
+        environment.append(f"PYTHONPATH={self._product}")
+        command = ["env", *environment, sys.executable, self._product / "masterless.py"]
+        began_at = monotonic()
         try:
             result = subprocess.run(
-                [*command, *arguments], capture_output=True, text=True, timeout=180
+                [*command, "status", "--json", *arguments],
+                capture_output=True,
+                text=True,
+                timeout=180,
             )
             document = json.loads(result.stdout or "{}")
             report = Report(arguments, tuple(listed), result.returncode, document, result.stderr)
         except (subprocess.TimeoutExpired, ValueError) as error:
             report = Report(arguments, tuple(listed), -1, {}, str(error))
+        report = report._replace(began_at=began_at)
         self._trace.append(report._asdict())
         return report

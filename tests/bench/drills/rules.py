@@ -1,15 +1,20 @@
-"""The five rules that the output of `status` must satisfy in a fault injection test. Each `judge_`
+"""The rules that the output of `status` must satisfy in a fault injection test. Each `judge_`
 function yields the violations that it finds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from tests.bench.drills.faults import Fault
+from tests.bench.drills.faults import LAGS, MOVES, Fault, targets
 from tests.bench.drills.rig import ROOT
 from tests.bench.drills.system import Json, Request, System
+
+LAG_LIMIT_S: Final = 10.0
+"""A replica stays behind if, after `status`, it lacks a write that was this old when `status` began."""
+FAILOVER_LIMIT_S: Final = 15.0
+"""Seconds for which a failover may interrupt writes, including the client's timeouts."""
 
 
 class Report(NamedTuple):
@@ -22,10 +27,16 @@ class Report(NamedTuple):
     document: Json
     """The JSON output. It is empty if the command printed none."""
     errors: str = ""
+    began_at: float = 0.0
 
     @property
     def is_healthy(self) -> bool:
         return self.exit_status == 0 and self.document.get("verified") is True
+
+    @property
+    def says_healthy(self) -> bool:
+        """Whether the verdict is "Healthy". With `--without`, the exit status doesn't show that."""
+        return self.verdict.startswith("Healthy")
 
     @property
     def verdict(self) -> str:
@@ -55,6 +66,14 @@ class Experience(NamedTuple):
         ]
 
 
+class Damage(NamedTuple):
+    """The effect of a kill on the continuous writes."""
+
+    longest_gap_s: float = 0.0
+    lost: int = 0
+    """Number of lost writes that were acknowledged before the replication window."""
+
+
 class Violation(NamedTuple):
     rule: str
     detail: str
@@ -79,6 +98,8 @@ def judge_verdict(
         yield Violation("missed-outage", report.verdict)
     if not faults and not report.is_healthy:
         yield Violation("not-healthy", report.verdict)
+    if client.failing and _ignores_new_addresses(system, faults, report, readable):
+        yield Violation("missed-address", report.verdict)
     working = {system.name(node) for node in _working_nodes(system, faults)}
     for reason in report.document["reasons"]:
         claim = system.claim(reason)
@@ -88,8 +109,16 @@ def judge_verdict(
             yield Violation("wrong-node", f"{', '.join(sorted(names))}: {reason['text']}")
 
 
+def judge_replicas(report: Report, behind: Mapping[int, int]) -> Iterator[Violation]:
+    """Compare a verdict with the number of old writes that each node lacks or stores wrongly."""
+    is_silent = report.is_healthy and "--without" not in report.arguments
+    if behind and (report.says_healthy or is_silent):
+        counts = ", ".join(f"n{node} lacks {count} values" for node, count in behind.items())
+        yield Violation("missed-lag", f"{counts}: {report.verdict}")
+
+
 def judge_prediction(
-    prediction: Report, client: Experience, had_faults: bool
+    prediction: Report, client: Experience, damage: Damage, *, had_faults: bool
 ) -> Iterator[Violation]:
     """Compare the prediction of `status --without` with the client's results after the nodes were
     actually killed.
@@ -105,16 +134,35 @@ def judge_prediction(
     elif result["outcome"] == "unknown":
         if not had_faults:
             yield Violation("wrong-prediction", f"no prediction: {result['unverified']}")
-    elif any(each["kind"] != "operation" for each in result["failures"]) != bool(client.failing):
-        outcome = "failed" if client.failing else "succeeded"
-        yield Violation("wrong-prediction", f"requests {outcome}, but the prediction was {result}")
+    elif any(each["kind"] != "operation" for each in result["failures"]):
+        if not (client.failing or damage.lost or damage.longest_gap_s > FAILOVER_LIMIT_S):
+            yield Violation("wrong-prediction", f"nothing failed, but the prediction was {result}")
+    else:
+        if client.failing:
+            yield Violation("wrong-prediction", f"requests failed, but the prediction was {result}")
+        if damage.longest_gap_s > FAILOVER_LIMIT_S:
+            yield Violation("long-failover", f"writes failed for {damage.longest_gap_s:.0f} s")
+        if damage.lost:
+            yield Violation("lost-writes", f"{damage.lost} acknowledged values are lost")
+
+
+def _ignores_new_addresses(
+    system: System, faults: Sequence[Fault], report: Report, readable: Sequence[int]
+) -> bool:
+    """Return whether `status` read nodes at new IP addresses, but its findings name none of them."""
+    moved = set(targets(faults, *MOVES)).intersection(report.listed, readable)
+    addresses = [a for a in map(system.rig.host, moved) if a in report.arguments[0]]
+    findings = str(report.document["reasons"])
+    return bool(addresses) and not any(address in findings for address in addresses)
 
 
 def _working_nodes(system: System, faults: Sequence[Fault]) -> set[int]:
     """Return the running nodes that no fault affects. A network partition affects every node."""
     if any(fault.kind == "split" for fault in faults):
         return set()
-    return set(system.rig.running()) - {node for fault in faults for node in fault.nodes}
+    affected = {node for fault in faults for node in fault.nodes}
+    affected.update(system.rig.with_neighbours(targets(faults, "link", *LAGS)))
+    return set(system.rig.running()) - affected
 
 
 def _is_blind_spot(system: System, faults: Sequence[Fault], report: Report) -> bool:

@@ -1,6 +1,6 @@
 """The interface that the fault injection runner uses to control one external system.
 
-The module `tests.bench.drills.NAME` defines a subclass of `System` that is named `Drill`. It uses
+The module `tests.bench.drills.NAME` defines a subclass of `DataStore` that is named `Drill`. It uses
 only the system's own programs and clients, and never the adapter that the drill judges.
 """
 
@@ -9,12 +9,16 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from time import sleep
 from typing import Any, ClassVar, NamedTuple
 
 from tests.bench.drills.faults import Fault
-from tests.bench.drills.rig import Rig
+from tests.bench.drills.journals.connection import Connection
+from tests.bench.drills.rig import Rig, in_parallel
 
 Json = dict[str, Any]
+BACKUP_AGE_S = 3.0
+"""Seconds of writes that a restored node lacks."""
 
 
 class Request(NamedTuple):
@@ -155,3 +159,67 @@ class System(ABC):
         manual that says so. Otherwise, return None.
         """
         return None
+
+
+class DataStore(System):
+    """A system whose replicas the drill can slow down, restore, move and compare."""
+
+    journals: ClassVar[Sequence[str]]
+    """The ranges or queues that receive continuous writes."""
+    replication_window_s: ClassVar[float | None] = None
+    """The age up to which a failover may lose writes, or None if it may lose no write."""
+    adopts_new_addresses: ClassVar[bool] = False
+    """Whether a node can stay at a new address. Otherwise, the repair restores the old address."""
+
+    @abstractmethod
+    def connect(self, node: int, journal: str, label: str) -> Connection:
+        """Open a journal through a node. `label` is the round's start in Unix milliseconds."""
+
+    def discard_journals(self) -> None:
+        """Delete the journals of earlier rounds, if they would slow down the next round."""
+
+    @abstractmethod
+    def replica_and_partner(self, candidates: Sequence[int]) -> tuple[int, int]:
+        """Return the first candidate that can fall behind without stopping all writes, and a node
+        whose loss would then make the cluster depend on that replica.
+        """
+
+    def stall(self, node: int) -> None:
+        """Stop the replication to a node that keeps answering heartbeats. By default, large packets
+        are dropped, as on a path with a wrong MTU.
+        """
+        self.rig.drop(node, self._remote_peers(node), "meta length > 1200")
+
+    def slow_down(self, node: int) -> None:
+        """Limit the bandwidth of the replication to a node."""
+        self.rig.throttle(node, self._remote_peers(node))
+
+    def restore_old_copy(self, node: int) -> None:
+        """Restart a node with data that lacks the latest writes."""
+        self.rig.back_up(node)
+        sleep(BACKUP_AGE_S)
+        self.rig.restore(node)
+        self.start(node)
+
+    def move(self, nodes: Sequence[int]) -> None:
+        """Restart all nodes of some hosts with their data, but at other IP addresses."""
+        for node in nodes:
+            self.rig.kill(node)
+        for machine in set(map(self.rig.machine, nodes)):
+            self.rig.change_address(machine)
+        in_parallel(self.start, nodes)
+
+    def exposes_lag(self, faults: Sequence[Fault]) -> bool:
+        """Return whether the servers show, without a scan, that these faults left a replica behind."""
+        return True
+
+    def host_name(self, node: int) -> str:
+        """Return the name of a node's host for `status --without`."""
+        return self.rig.host(node)
+
+    def shortest_listing(self, node: int) -> tuple[int, ...]:
+        """Return the nodes that the manual requires in an address that starts with this node."""
+        return (node,)
+
+    def _remote_peers(self, node: int) -> list[int]:
+        return [peer for peer in self.rig.nodes if self.rig.host(peer) != self.rig.host(node)]
