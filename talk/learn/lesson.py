@@ -246,6 +246,8 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
     _check_diagrams(slide)
     for claim in slide.claims:
         is_rule = claim.when == "always" and any(cue.alias == SOLUTION for cue in slide.cues)
+        if claim.when == "until":
+            reject(claim.line, "a lesson cannot use `until`; use `at end`")
         if not slide.cues or not (claim.alias or is_rule) or claim.pair:
             reject(claim.line, "a claim needs a cue in its step, and must name it or use `at end`")
 
