@@ -47,7 +47,7 @@ VARIABLES = {
 }  # fmt: skip
 INTERNAL_VARIABLES = (
     "MASTERLESS_PROG", "MASTERLESS_MISSING", "MASTERLESS_REPAIRED",
-    "MASTERLESS_DIRECTORY", "MASTERLESS_NAME", "MASTERLESS_READY",
+    "MASTERLESS_DIRECTORY", "MASTERLESS_NAME", "MASTERLESS_READY", "MASTERLESS_ASKPASS",
 )  # fmt: skip
 """Variables that masterless sets for demo.sh and for its own child processes."""
 
