@@ -16,7 +16,13 @@ from typing import Final
 from cluster.config import RingConfig
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
-from talk.pictures.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
+from talk.pictures.tiles import (
+    MASTER_FILL,
+    paint_centred,
+    paint_outline,
+    paint_tile,
+    supports_half_blocks,
+)
 from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.node_box import NodeBox
@@ -41,7 +47,7 @@ WIDTH_MIN: Final = 60
 ROWS_MIN: Final = 7
 PEERS: Final = 24
 """Number of nodes in the diagram of partial views."""
-_CLIENTS, _NODE, _MASTER = "accent", "node.bg", "crown"
+_CLIENTS, _NODE, _MASTER = "accent", "node.bg", MASTER_FILL
 
 
 class _GridPainter:

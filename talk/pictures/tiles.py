@@ -14,7 +14,12 @@ from tui.view.text_width import one_char_per_cell, text_width
 TextAndStyle = tuple[str, str]
 FILLS: Final = {"alive": "node.bg", "suspect": "warn", "joining": "joining", "dead": "bad"}
 """The background of a node's tile, by the colour role of the node's state."""
-_DARK_FILLS: Final = frozenset({"node.bg", "done.bg", "bar.bg", "track"})
+MASTER_FILL: Final = "frozen.bg"
+"""Gold in every theme. The light theme's `crown` is a text colour, and as brown as its warnings."""
+_TEXT_ON_FILL: Final = {
+    **dict.fromkeys(("node.bg", "done.bg", "bar.bg", "track"), "title"),
+    MASTER_FILL: "frozen",
+}
 
 
 def supports_half_blocks(scene: Scene) -> bool:
@@ -62,7 +67,7 @@ def paint_tile(
     if inner != box and half_blocks:
         frame.text(box.x, box.y, "▄" * box.width, fill)
         frame.text(box.x, box.bottom - 1, "▀" * box.width, fill)
-    _paint_lines(frame, inner, lines, "title" if fill in _DARK_FILLS else "badge", fill)
+    _paint_lines(frame, inner, lines, _TEXT_ON_FILL.get(fill, "badge"), fill)
 
 
 def paint_outline(frame: Frame, box: Box, lines: Sequence[str], style: str) -> None:

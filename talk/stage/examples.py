@@ -44,13 +44,17 @@ class SequenceExamples:
         self.found: dict[str, SequenceDiagram] = {}
         self._wanted = {d.subject for d in diagrams_of(slide) if d.kind == "sequence" and d.subject}
         self._since = since
-        self._searched_at = 0
+        self._searched_at = self._called_at = 0
 
     def search(self, view: ClusterView, now: int) -> None:
         missing = self._wanted - self.found.keys()
         if "handoff" in missing:
             missing.discard("comparison")  # It must show the node that has returned.
-        if not missing or now - self._searched_at < SEARCH_EVERY_US:
+        # A recording's clock can stop between two searches, just after the example.
+        has_just_stopped = self._searched_at < self._called_at == now
+        self._called_at = now
+        is_due = has_just_stopped or now - self._searched_at >= SEARCH_EVERY_US
+        if not missing or not is_due:
             return
         self._searched_at = now
         search = _Search(view, self._since, now)

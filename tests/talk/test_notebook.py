@@ -47,9 +47,9 @@ def test_notebook_has_the_text_and_the_measured_claims() -> None:
 def test_excerpt_is_text_and_its_example_is_a_runnable_cell() -> None:
     setup, *sections = road().split("\n## ")
     assert setup.count("  defmodule Quiz") > 10
-    heir = next(section for section in sections if "def handle_call({:claim" in section)
+    heir = next(section for section in sections if "defp give_table(" in section)
     shown, cell = heir.split("```elixir\n")[1:3]
-    assert '<!-- livebook:{"force_markdown":true} -->\n\n```elixir\ndef handle_call({:claim' in heir
+    assert '<!-- livebook:{"force_markdown":true} -->\n\n```elixir\ndefp give_table(' in heir
     assert "crash(n" not in shown
     assert cell.startswith("# The same crash")
     assert any(section.startswith("Elixir experiments") for section in sections)

@@ -20,7 +20,8 @@ from tui.status.state.coverage import node_state
 from tui.status.state.placement import partitions_by_node
 from tui.view.format import counted
 
-NODE_WIDTH_MIN: Final = 4
+NODE_WIDTH_MIN: Final = 6
+COUNT_WIDTH: Final = 4
 NODE_WIDTH_MAX: Final = 10
 FIGURE_WIDTH: Final = 17
 
@@ -31,12 +32,16 @@ def paint_owners(
     """Draw which node has which partitions, and what has changed since `earlier_ring`."""
     frame, ring = Frame(width, height), ring_state(scene).table
     owned = partitions_by_node(ring) if ring is not None else {}
-    if ring is None or width < ring.partitions + 2 * NODE_WIDTH_MIN or height < len(owned) + 2:
+    if (
+        ring is None
+        or width < ring.partitions + NODE_WIDTH_MIN + COUNT_WIDTH
+        or height < len(owned) + 2
+    ):
         paint_ownership(frame, scene, Box(0, 0, width, height), None)
         return frame
     before = partitions_by_node(earlier_ring or ring)
     pitch = min(3, (height - 2) // len(owned))
-    node_width = min(NODE_WIDTH_MAX, (width - ring.partitions) // 2)
+    node_width = min(NODE_WIDTH_MAX, width - ring.partitions - COUNT_WIDTH)
     left = max(0, width - node_width - ring.partitions - FIGURE_WIDTH - 2) // 2
     top = (height - 2 - pitch * len(owned)) // 2
     row = Box(left + node_width + 1, top + 1, ring.partitions, 3 if pitch == 3 else 1)

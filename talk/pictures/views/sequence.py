@@ -38,7 +38,11 @@ def paint_large_sequence(
     unless the diagram has to scroll.
     """
     frame = Frame(width, height)
-    header, body = Box(0, 0, width, height).split_top(3 if height >= ROOMY_HEIGHT else 1)
+    gaps = max(1, len(diagram.rows) - 1)
+    # A blank row between two arrows matters more than tall tiles.
+    tiles_crowd_arrows = height - 3 <= 2 * gaps < height - 1
+    has_tall_tiles = height >= ROOMY_HEIGHT and not tiles_crowd_arrows
+    header, body = Box(0, 0, width, height).split_top(3 if has_tall_tiles else 1)
     gap = width // len(diagram.roles)
     columns = {name: gap // 2 + place * gap for place, name in enumerate(diagram.roles)}
     tile_width = min(TILE_WIDTH_MAX, gap - 1)
@@ -53,7 +57,6 @@ def paint_large_sequence(
         paint_tile(frame, tile, lines, fill, half_blocks=supports_half_blocks(scene))
         for y in range(body.y, body.bottom):
             frame.text(x, y, lifeline, "thread")
-    gaps = max(1, len(diagram.rows) - 1)
     pitch = max(1, min(ROW_PITCH_MAX, (body.height - 1) // gaps))
     y = body.y + max(0, body.height - 1 - gaps * pitch) // 2
     for row in revealed_rows(diagram, arrows)[-body.height :]:

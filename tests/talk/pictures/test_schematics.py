@@ -10,6 +10,7 @@ from talk.deck.model import DeckError, Diagram
 from talk.deck.vocabulary import STOPS
 from talk.pictures.bars import parse_bars
 from talk.pictures.slide import DiagramData, data_source_label, render_diagram
+from talk.pictures.tiles import MASTER_FILL
 from tests.talk.deck.writing import fenced, read
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import Frame, style_by_id
@@ -58,7 +59,7 @@ def test_every_architecture_fits_without_truncation(stop: str, width: int, heigh
     [("master", ["n1"]), ("standby down=n1", ["n2"]), ("split-brain", ["n1", "n3"]), ("ring", [])],
 )
 def test_architecture_highlights_its_masters(words: str, masters: list[str]) -> None:
-    assert text_on(draw(f"architecture {words}"), "crown")[::2] == masters
+    assert text_on(draw(f"architecture {words}"), MASTER_FILL)[::2] == masters
 
 
 def test_bars_share_a_scale_and_name_their_source() -> None:

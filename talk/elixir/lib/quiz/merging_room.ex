@@ -17,6 +17,10 @@ defmodule Quiz.MergingRoom do
 
   An acknowledged answer is in the memory of at least two nodes. It
   is lost if both fail before the room has copied it to another node.
+
+  A room on a frozen or unreachable node returns `:try_again` until
+  the other nodes disconnect from it. That takes 45 to 75 seconds by
+  default, so this design needs a `net_ticktime` of a few seconds.
   """
   use GenServer
   alias Quiz.{GlobalName, Placement, Replica, Rooms}
@@ -101,8 +105,11 @@ defmodule Quiz.MergingRoom do
   def handle_call(:hand_off, _from, {room, answers} = state) do
     :global.unregister_name(room)
     target = Placement.home(room, other_nodes())
-    open(room, target, answers)
-    {:stop, :normal, target, state}
+
+    case open(room, target, answers) do
+      {:error, reason} -> {:reply, {:error, reason}, state}
+      _running -> {:stop, :normal, target, state}
+    end
   end
 
   @impl true

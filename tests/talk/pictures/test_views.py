@@ -1,0 +1,140 @@
+"""Tests of the large views, on the bundled slides that use them and on simulated nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from functools import cache
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.experiments.pairs.model import PAIRS
+from cluster.facts import MessageSent
+from talk.check import check_deck
+from talk.cli import BUNDLED_DECK
+from talk.deck.model import Deck
+from talk.deck.parser import open_deck
+from talk.export import capture_slide_scene
+from talk.stage.measures import MEASURES
+from talk.stage.painting import SlideScene, paint_slide
+from talk.stage.simulated import SimulatedBackend
+
+SEED = 7
+WRITE, PROBE, RECOVERY = "Don't say", "No reply?", "A replica that was down"
+STANDBY, MAJORITY, MASTERLESS = "Two masters", "The minority says", "CP or AP?"
+RING = "Every node is equal"
+
+
+@cache
+def bundled_deck() -> Deck:
+    return open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
+
+
+@cache
+def steps_of(title: str) -> list[SlideScene]:
+    """Run the slide whose title starts with `title`, and return the picture before each key press."""
+    deck, scenes = bundled_deck(), []
+    index = next(i for i, slide in enumerate(deck.slides) if slide.title.startswith(title))
+    check = check_deck(
+        deck,
+        SimulatedBackend(SEED),
+        lambda _report: None,
+        only_slide_index=index,
+        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
+    )
+    assert asyncio.run(check).exit_status == 0
+    return scenes
+
+
+def body_text(scene: SlideScene, width: int = 100, height: int = 30) -> str:
+    return "\n".join(paint_slide(scene, width, height).lines()[3:-2])
+
+
+def lane_figures(scene: SlideScene, noun: str) -> dict[str, int]:
+    return {node: int(n) for node, n in re.findall(rf"(n\d) .* (\d+) {noun}", body_text(scene))}
+
+
+@pytest.mark.parametrize("size", [(100, 30), (80, 24)])
+@pytest.mark.parametrize(("title", "arrows"), [(WRITE, 6), (PROBE, 5)])
+def test_each_key_press_adds_one_arrow(title: str, arrows: int, size: tuple[int, int]) -> None:
+    counts = [len(re.findall("[├┤]", body_text(step, *size))) for step in steps_of(title)[1:]]
+    assert counts == list(range(1, arrows + 1))
+
+
+@pytest.mark.parametrize("title", [WRITE, PROBE, RECOVERY])
+def test_every_arrow_between_nodes_is_a_reported_message(title: str) -> None:
+    examples = steps_of(title)[-1].playing.examples.values()
+    arrows = [r for each in examples for r in each.rows if r.is_arrow and r.source and r.target]
+    assert arrows
+    for row in arrows:
+        assert isinstance(row.fact.payload, MessageSent)
+        assert (row.fact.node, row.fact.payload.to) == (row.source, row.target)
+
+
+def test_delivered_hint_is_an_answer_from_the_time_when_the_node_was_down() -> None:
+    examples = steps_of(RECOVERY)[-1].playing.examples
+    stored, delivered = examples["hint"].rows[2], examples["handoff"].rows[0]
+    assert (delivered.source, delivered.target) == (stored.target, "n2")
+    numbers = [int(row.fact.payload.key.removeprefix("quiz/answer")) for row in (delivered, stored)]
+    assert numbers == sorted(numbers)
+
+
+def test_recovery_reveals_one_stage_at_a_time() -> None:
+    figure_rows = [body_text(step).partition("Converged")[2] for step in steps_of(RECOVERY)]
+    revealed = [len(re.findall("[✓▸]", row)) for row in figure_rows]
+    assert list(dict.fromkeys(revealed)) == list(range(8))
+
+
+def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
+    last = steps_of(RING)[-1]
+    text = body_text(replace(last, scene=replace(last.scene, colour=False)))
+    rows = [line[:78] for line in text.splitlines() if re.match(r" +n\d ", line)]
+    owners = [column.count("#") + column.count("+") for column in zip(*rows, strict=True)]
+    assert [count for count in owners if count] == [3] * 64
+    assert "#" not in rows[-1]
+    assert f"{''.join(rows).count('+')} of 192 replicas moved" in text
+
+
+def test_standby_loses_the_answers_of_the_large_side() -> None:
+    last = steps_of(STANDBY)[-1]
+    lost = lane_figures(last, "lost")
+    assert set(lost) == {"n3", "n4", "n5"}
+    assert f"{sum(lost.values())} lost, of" in body_text(last)
+
+
+def test_majority_refuses_the_small_side_more_than_the_masterless_design_does() -> None:
+    majority = lane_figures(steps_of(MAJORITY)[-1], "refused")
+    masterless = lane_figures(steps_of(MASTERLESS)[-1], "refused")
+    assert majority["n2"] > 2 * max(majority["n4"], *masterless.values())
+
+
+def test_refused_player_does_not_retry_on_the_other_side() -> None:
+    last = steps_of(MAJORITY)[-1]
+    load = last.scene.view.load
+    assert load.failed + load.maybe == sum(lane_figures(last, "refused").values())
+
+
+def test_lanes_show_no_audit_result_during_a_split() -> None:
+    *_, split, healed = steps_of(MAJORITY)
+    assert "lost" not in body_text(split)
+    assert "None lost" in body_text(healed)
+
+
+def test_pending_claim_does_not_answer_the_question() -> None:
+    question, answer = steps_of("One link breaks")
+    assert "n3 loses" not in body_text(question)
+    assert "n3 loses" in body_text(answer)
+
+
+def test_counted_rooms_show_their_answers() -> None:
+    assert re.search(r" 0 answers +20 answers", body_text(steps_of("The process came back")[-1]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("title", [WRITE, RECOVERY, STANDBY, RING])
+def test_views_stay_inside_any_terminal(title: str) -> None:
+    for step in steps_of(title):
+        for width, height in [(50, 12), (50, 40), (64, 16), (80, 24), (200, 13), (200, 60)]:
+            frame = paint_slide(step, width, height)
+            assert [len(row) for row in frame.chars] == [width] * height
