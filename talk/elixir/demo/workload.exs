@@ -19,8 +19,16 @@ defmodule Workload do
   end
 
   defp fetch_answers(room) do
-    %MapSet{} = answers = MergingRoom.answers(room)
+    %MapSet{} = answers = stored_answers(room)
     :persistent_term.put({__MODULE__, room}, {System.monotonic_time(:second), answers})
     answers
+  end
+
+  # A room opens with its first answer. Until then, it has what it would load from the replicas.
+  defp stored_answers(room) do
+    case :global.whereis_name(room) do
+      :undefined -> Quiz.Replica.read_all({MergingRoom, room})
+      _pid -> MergingRoom.answers(room)
+    end
   end
 end
