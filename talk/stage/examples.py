@@ -35,6 +35,8 @@ SEARCH_EVERY_US: Final = 200 * MS
 _WRITE: Final = ["request", "request", "request", "reply", "decision", "reply", "reply"]
 """The rows of a write whose coordinator is a replica, and responds after one acknowledgement."""
 _PROBE: Final = ["ping", "pingreq", "ping", "ack", "ack"]
+_CONTINUED_BY: Final = {"hint": "handoff", "handoff": "comparison"}
+"""The examples that are about the same node as an earlier one, if a slide shows both."""
 
 
 class SequenceExamples:
@@ -48,8 +50,7 @@ class SequenceExamples:
 
     def search(self, view: ClusterView, now: int) -> None:
         missing = self._wanted - self.found.keys()
-        if "handoff" in missing:
-            missing.discard("comparison")  # It must show the node that has returned.
+        missing -= {_CONTINUED_BY[subject] for subject in missing if subject in _CONTINUED_BY}
         # A recording's clock can stop between two searches, just after the example.
         has_just_stopped = self._searched_at < self._called_at == now
         self._called_at = now
@@ -116,27 +117,27 @@ class _Search:
             yield replace(diagram, rows=rows, roles=roles)
 
     def handoffs(self, hint: SequenceDiagram | None) -> Iterator[SequenceDiagram]:
-        """Yield deliveries of hints. A delivery that continues the diagram `hint` comes first."""
+        """Yield deliveries of hints to the node that was down in `hint`, first from its fallback.
+
+        Both arrows come from the fallback's reports, because a restarted node can receive its hints
+        before the talk has reconnected to it.
+        """
         facts = list(self._index.facts_between(self._since, self._now))
         routes = {
             (f.node, f.payload.target) for f in facts if isinstance(f.payload, HintsDelivered)
         }
+        roles: dict[NodeId, str] = {}
+        if hint is not None:
+            roles, absent = hint.roles, hint.roles.keys() - hint.senders
+            routes = {(sender, target) for sender, target in routes if target in absent}
         writes = [fact for fact in facts if self._is_hint_delivery(fact, routes)]
-        earlier_roles = hint.roles if hint is not None else {}
-        writes.sort(key=lambda fact: earlier_roles.get(fact.node) != "fallback")
+        writes.sort(key=lambda fact: roles.get(fact.node) != "fallback")
         if writes and writes[0].at > self._now - SETTLED_US:
             return
         for trace in self._traces(writes):
-            diagram = sequence_diagram_of(trace, self._view)
-            if [row.shape for row in diagram.rows[:2]] != ["request", "reply"]:
-                continue
-            write, ack = diagram.rows[:2]
-            roles = {write.source: "fallback", write.target: "replica"}
-            rows = (
-                replace(write, labels=(f"a write that {write.target} missed", "hint"), role="warn"),
-                _labelled(ack, "stored"),
-            )
-            yield replace(diagram, rows=rows, roles=roles)
+            write = sequence_diagram_of(trace, self._view).rows[0]
+            if ack := next((fact for fact in facts if _acknowledges(fact, write)), None):
+                yield _as_handoff(write, ack)
 
     def tree_comparisons(self, handoff: SequenceDiagram | None) -> Iterator[SequenceDiagram]:
         """Yield the first two messages of anti-entropy. After a handoff, its receiver takes part."""
@@ -171,6 +172,23 @@ def _belongs_to_request(fact: Fact) -> bool:
     if isinstance(fact.payload, MessageReceived):
         return message_family_of(fact.payload.kind) == "data"
     return isinstance(fact.payload, OperationStarted | OperationFinished | ReadRepaired)
+
+
+def _acknowledges(fact: Fact, write: SequenceRow) -> bool:
+    received = fact.payload
+    if not isinstance(received, MessageReceived) or received.kind != "replicawritten":
+        return False
+    is_later = fact.seq > write.fact.seq
+    return is_later and (received.sender, fact.node) == (write.target, write.source)
+
+
+def _as_handoff(write: SequenceRow, ack: Fact) -> SequenceDiagram:
+    fallback, replica = write.source, write.target
+    labels = f"a write that {replica} missed", "hint"
+    request = replace(write, labels=labels, role="warn", explanation=(), lost=False)
+    reply = replace(request, fact=ack, shape="reply", source=replica, target=fallback, role="good")
+    roles = {fallback: "fallback", replica: "replica"}
+    return SequenceDiagram((request, _labelled(reply, "stored")), roles, frozenset(roles))
 
 
 def _as_quiz_answer(diagram: SequenceDiagram) -> SequenceDiagram:

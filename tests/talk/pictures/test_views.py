@@ -10,15 +10,18 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS
-from cluster.facts import MessageSent
+from cluster.facts import MessageReceived, MessageSent
 from talk.check import check_deck
 from talk.cli import BUNDLED_DECK
-from talk.deck.model import Deck
+from talk.deck.model import Deck, Diagram, Slide
 from talk.deck.parser import open_deck
 from talk.export import capture_slide_scene
+from talk.stage.examples import SequenceExamples
 from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.simulated import SimulatedBackend
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.trace import Trace
 
 SEED = 7
 WRITE, PROBE, RECOVERY = "Don't say", "No reply?", "A replica that was down"
@@ -68,8 +71,11 @@ def test_every_arrow_between_nodes_is_a_reported_message(title: str) -> None:
     arrows = [r for each in examples for r in each.rows if r.is_arrow and r.source and r.target]
     assert arrows
     for row in arrows:
-        assert isinstance(row.fact.payload, MessageSent)
-        assert (row.fact.node, row.fact.payload.to) == (row.source, row.target)
+        if isinstance(row.fact.payload, MessageSent):
+            assert (row.fact.node, row.fact.payload.to) == (row.source, row.target)
+        else:
+            assert isinstance(row.fact.payload, MessageReceived)
+            assert (row.fact.payload.sender, row.fact.node) == (row.source, row.target)
 
 
 def test_delivered_hint_is_an_answer_from_the_time_when_the_node_was_down() -> None:
@@ -138,3 +144,15 @@ def test_views_stay_inside_any_terminal(title: str) -> None:
         for width, height in [(50, 12), (50, 40), (64, 16), (80, 24), (200, 13), (200, 60)]:
             frame = paint_slide(step, width, height)
             assert [len(row) for row in frame.chars] == [width] * height
+
+
+def test_handoff_is_found_without_the_reports_of_the_restarted_node() -> None:
+    """A real node receives its hints before the talk has reconnected to it."""
+    step = next(step for step in steps_of(RECOVERY) if "handoff" in step.playing.examples)
+    view, now = step.scene.view, step.scene.now
+    facts = [fact for fact in TraceIndex(view.trace).facts_between(0, now) if fact.node != "n2"]
+    examples = SequenceExamples(Slide(1, diagrams=(Diagram("sequence", "handoff"),)), 0)
+    examples.search(replace(view, trace=Trace(tail=tuple(facts))), now)
+    write, ack = examples.found["handoff"].rows
+    assert (write.target, write.lost) == ("n2", False)
+    assert (ack.source, ack.target) == ("n2", write.source)
