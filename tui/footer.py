@@ -9,19 +9,18 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.values.steps import StepMessage
 from tui.keys import (
     BY_ACTION,
     controls_simulation,
     footer_label,
     has_cut_links,
-    is_available,
     node_to_restart,
 )
 from tui.names import Action, ScreenName
+from tui.offers.available import available_offers
+from tui.offers.model import Offer
 from tui.scene import Scene
 from tui.status.state.system import engine_info, reports_metric
-from tui.view.stepping import StepModeView
 
 
 class FooterAction(NamedTuple):
@@ -49,6 +48,7 @@ _HORIZONTAL: Final[dict[ScreenName, tuple[str, ...]]] = {
 }
 _SHORT_LABELS: Final[dict[Action, str]] = {
     "write": "write", "add": "add", "replay": "replay", "find": "find", "live": "live", "zoom": "zoom",
+    "return": "undo",
 }  # fmt: skip
 _PAIRS: Final[dict[Action, Action]] = {
     "step_back": "step_on", "previous_mark": "next_mark", "slower": "faster",
@@ -67,12 +67,14 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     """Return the keyboard actions that are currently available, in the order in which the footer
     shows them.
     """
+    offers = available_offers(scene, screen)
+    shortcuts = {offer.shortcut for offer in offers}
 
     def available(ranks: dict[Action, int], *, trailing: bool = False) -> list[FooterAction]:
         found: list[FooterAction] = []
         for action, rank in ranks.items():
             key = BY_ACTION[action]
-            if screen in key.screens and is_available(key, scene):
+            if action in shortcuts:
                 label = footer_label(key, scene, screen)
                 labels = (label, _SHORT_LABELS.get(action, label))
                 actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)
@@ -81,7 +83,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
 
     if scene.stepping is not None and screen == "flow" and not scene.frozen:
         return [
-            *_step_mode_actions(scene.stepping),
+            *_step_mode_actions(offers),
             *available({"write": 2, "kill": 2, "start": 3}),
             FooterAction("←→", ("node",), ("left", "right"), 3),
             *available(_TRAILING | {"explain": 5, "tutorial": 5}, trailing=True),
@@ -100,16 +102,14 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     ]
 
 
-def _step_mode_actions(steps: StepModeView) -> list[FooterAction]:
-    is_message = isinstance(steps.selected_item, StepMessage)
-    offered: list[tuple[object, str, tuple[str, ...], Action]] = [
-        (steps.selected_item, "enter", ("deliver",) if is_message else ("fire",), "node"),
-        (is_message, "x", ("drop",), "drop"),
-        (is_message, "h", ("hold",), "hold"),
-        (steps.state.steps, "bksp", ("undo step", "undo"), "return"),
-        (True, "space", ("run",), "freeze"),
-    ]
-    return [FooterAction(cap, labels, (action,), 0) for on, cap, labels, action in offered if on]
+def _step_mode_actions(offers: Sequence[Offer]) -> list[FooterAction]:
+    actions = []
+    for offer in offers:
+        if offer.group in ("message", "steps") and offer.shortcut is not None:
+            label = offer.label.lower()
+            labels = (label, _SHORT_LABELS.get(offer.shortcut, label))
+            actions.append(FooterAction(offer.key, labels, (offer.shortcut,), 0))
+    return actions
 
 
 def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:

@@ -23,6 +23,7 @@ from talk.learn.card import ANSWER_TARGET
 from talk.learn.controls import KeyOrCommand, matches_step_command, user_input_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
+from talk.learn.offers import ALL_LESSONS, BACK_TO_LESSON, lesson_offers
 from talk.learn.progress import CompletedLessons
 from talk.learn.reader import CHOOSE_FIRST, LessonUserActions
 from talk.learn.screen import (
@@ -48,6 +49,7 @@ from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions
 from tui.names import Action
+from tui.offers.model import LessonCommand, Offer
 from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
@@ -222,10 +224,48 @@ class TutorialApp(MasterlessApp):
                 ):
                     self.steps.select_message_or_timer(index)
 
+    # --- offers ----------------------------------------------------------------------------------
+
+    def screen_offers(self, scene: Scene) -> list[Offer]:
+        if self.in_menu:
+            return self.menu.offers()
+        if self.session is None or self._is_starting():
+            return [ALL_LESSONS]
+        state = self.session.state
+        offers = list(lesson_offers(state))
+        if not self._is_lesson_visible():
+            offers.insert(0, BACK_TO_LESSON)
+        others = super().screen_offers(scene)
+        if state.phase != "ready":  # While a cue runs, the lesson rejects changes to the cluster.
+            others = [offer for offer in others if offer.group in ("nodes", "views", "more")]
+        return offers + others
+
+    def run_lesson_command(self, command: LessonCommand) -> None:
+        session = self.session
+        if command.verb == "open" or session is None:
+            self.menu.highlighted = command.number - 1
+            self._handle_menu_key("run")
+            return
+        state = session.state
+        self.state.selection = replace(self.state.selection, screen="home", help=False, term="")
+        match command.verb:
+            case "answer":
+                self._choose_answer(state, command.number)
+            case "previous":
+                state.go_back()
+            case "restart":
+                self.action_restart()
+            case "next":
+                self._page = self._pages - 1
+                self._advance_lesson(session, performs_action=True)
+        self._focus_dashboard_on_step()
+
     # --- keys ------------------------------------------------------------------------------------
 
     def action_do(self, action: Action) -> None:
         on_card = not (self.in_menu or self._is_starting()) and self._is_lesson_visible()
+        if action in (*DIGITS, "left", "right"):
+            self.action_menu.close()
         if on_card and action in DIGITS and self.session and self.session.state.has_open_question:
             self._choose_answer(self.session.state, DIGITS[action])
         # The left and right arrows still select a node while the other arrows choose an answer.
@@ -325,7 +365,7 @@ class TutorialApp(MasterlessApp):
             return False
         return True
 
-    def _advance_lesson(self, session: LessonSession) -> None:
+    def _advance_lesson(self, session: LessonSession, *, performs_action: bool = False) -> None:
         state = session.state
         self.feed.playback.apply_command("live", self.feed.live_time())
         self.state.show_notice("")
@@ -338,7 +378,7 @@ class TutorialApp(MasterlessApp):
             state.hint, self._page = (state.hint + 1) % (len(state.step.hints) + 1), 0
         elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
-        elif state.next_action == "act" and control.key_label != "enter":
+        elif state.next_action == "act" and control.key_label != "enter" and not performs_action:
             self._prompt_for_input(control)
         elif state.next_action == "finish":
             self.menu.highlight_next_unfinished(self.lessons.index(state.lesson) + 1)

@@ -18,6 +18,7 @@ from talk.learn.card_text import (
 from talk.learn.state import LessonState, StepOutcome
 from tui.draw.frame import Button, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.offers.model import OFFER_TARGET
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
@@ -137,8 +138,11 @@ def paint_card(
     for y, line in enumerate(pages[page], start=box.y + top):
         if line.answer and state.has_open_question:
             frame.add_hitbox(box.x + area.x, y, area.width, 1, f"{ANSWER_TARGET}{line.answer}")
-    if cap == "enter" and not typed_text:
-        frame.add_hitbox(box.x + prompt.x, box.y + prompt.y, prompt.width, 1, Button("run"))
+    if cap:
+        performs_step = state.next_action == "act" and not state.step.is_challenge
+        is_last_page = page == len(pages) - 1
+        target = f"{OFFER_TARGET}next" if performs_step and is_last_page else Button("run")
+        frame.add_hitbox(box.x + prompt.x, box.y + prompt.y, prompt.width, prompt.height, target)
     return len(pages)
 
 

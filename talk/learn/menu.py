@@ -9,10 +9,12 @@ from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
 from talk.learn.progress import CompletedLessons
 from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
+from tui.commands import PressKey
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_badge
 from tui.keys import PROGRAM
 from tui.names import TAB_DIGITS, Action
+from tui.offers.model import LessonCommand, Offer
 from tui.scene import Scene
 from tui.screens.panels.wrapping import wrap
 from tui.screens.sheets.sheet import centered_box
@@ -51,6 +53,19 @@ class LessonMenu:
         indexes = [*range(start, len(self.lessons)), *range(start)]
         unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
         self.highlighted, self._typed = next(unfinished, start % len(self.lessons)), 0
+
+    def offers(self) -> list[Offer]:
+        offers = []
+        for index, lesson in enumerate(self.lessons):
+            label = f"{lesson.number}. {lesson.title}"
+            if lesson.progress_id in self.completed.names:
+                label += " (completed)"
+            command, chosen = LessonCommand("open", index + 1), index == self.highlighted
+            offers.append(
+                Offer(f"lesson {lesson.number}", label, "lessons", command, chosen=chosen)
+            )
+        close = Offer("close lessons", "Explore on your own", "lessons", PressKey("back"), "esc")
+        return [*offers, close]
 
     def handle_action(self, action: Action) -> None:
         typed, self._typed = self._typed, 0
@@ -91,9 +106,9 @@ def paint_menu(frame: Frame, area: Box, menu: LessonMenu, prompt: str) -> None:
     lessons, selected, completed = menu.lessons, menu.highlighted, menu.completed.names
     box = centered_box(area, _WIDTH, 2 * len(lessons) + 9)
     sheet = Frame(box.width, box.height)
-    inner = paint_popup_border(
-        sheet, "Lessons", "The road to a masterless system", "about 5 minutes each"
-    )
+    title = "The road to a masterless system" if box.width >= 48 else "masterless"
+    duration = "about 5 minutes each" if box.width >= 68 else ""
+    inner = paint_popup_border(sheet, "Lessons", title, duration)
     has_finished = all(lesson.progress_id in completed for lesson in lessons)
     text = FINISHED if has_finished else INTRODUCTION
     introduction = wrap(text, max(1, inner.width)) if inner.height >= 14 else []

@@ -97,7 +97,13 @@ def paint_lesson(
     """
     frame, body = Frame(*size), body_box(*size)
     quiet = replace(scene, exported=True)  # Only the card may suggest keys.
-    if picture is None:
+    card = None
+    if not scene.draws_controls:
+        if picture is None:
+            paint_cluster_panel(frame, quiet, body)
+        else:
+            paint_step_diagram(frame, quiet, body, picture)
+    elif picture is None:
         frame = dim_frame(home.paint(quiet, *size))
         width = min(body.width, _SHEET_WIDTH)
         card = centered_box(body, width, full_card_height(state, width))
@@ -123,6 +129,8 @@ def paint_lesson(
     paint_chrome(frame, scene, "home")
     if scene.stepping is not None:
         paint_banner(frame, scene.stepping)
+    if card is None:
+        return frame, 1
     typed = scene.typing.text if scene.typing is not None else ""
     return frame, paint_card(frame, card, state, page, status_text, typed, scene.selected)
 

@@ -145,6 +145,20 @@ class FaultQueue:
         else:
             self._confirm_or_inject(_progress_notice(fault, view), inject)
 
+    def replace_cuts(self, faults: tuple[FaultAction, ...]) -> None:
+        """Heal all links and then inject `faults`, with no other fault in between."""
+        injector = self._available_injector()
+        if injector is None:
+            return
+
+        async def inject() -> Notice:
+            notice = await injector.apply_fault(FaultAction("heal"))
+            for fault in faults:
+                notice = await injector.apply_fault(toggle_if_repeated(fault))
+            return notice
+
+        self._confirm_or_inject("Changing the sides of the split…", inject)
+
     def _confirm_or_inject(self, notice: str, action: InjectionCall) -> None:
         """Start injecting a fault. If the dashboard didn't start the cluster, ask the user for
         confirmation first.

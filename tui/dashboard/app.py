@@ -22,6 +22,7 @@ from textual.events import Key, Paste
 from textual.screen import Screen
 
 from cluster.config import TimeUs
+from cluster.values.members import NodeId
 from tui.dashboard.actions import DISCONNECTING, FaultInjector, create_fault_queue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.compare_player import CompareController
@@ -36,6 +37,7 @@ from tui.dashboard.feed import (
 )
 from tui.dashboard.frame_widget import Backdrop, FrameView
 from tui.dashboard.key_controls import KeyValueControls
+from tui.dashboard.menu.controls import MESSAGE_GROUPS, NODE_GROUPS, ActionMenu
 from tui.dashboard.options import (
     DEFAULT_OPTIONS,
     DashboardOptions,
@@ -49,15 +51,18 @@ from tui.dashboard.selection import Selection
 from tui.dashboard.shortcuts import Shortcuts
 from tui.dashboard.state import DashboardState
 from tui.dashboard.stepping.controls import StepModeControls
-from tui.draw.frame import Frame
+from tui.draw.frame import ClickRegion, Frame
 from tui.draw.themes import AppearanceOptions, apply_appearance_options, initial_appearance
 from tui.fullscreen.app import FullScreenApp
 from tui.keys import BOUND, KEYS, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action
+from tui.offers.available import available_offers
+from tui.offers.model import CANCEL, OFFER_TARGET, LessonCommand, Offer
 from tui.recording.timeline import FactTimeline, has_state_to_draw
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
+from tui.screens.sheets.action_menu import MENU_PAGE_TARGET
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.node_log import paint_node_log
 from tui.screens.sheets.start import paint_startup_screen
@@ -81,6 +86,8 @@ class MasterlessApp(FullScreenApp):
         for key in KEYS
         if key.keys
     ]
+    draws_controls = True
+    """Set to False by a host that shows `offers` and a lesson's text outside the frame."""
 
     def __init__(
         self,
@@ -108,6 +115,7 @@ class MasterlessApp(FullScreenApp):
         self.compare = CompareController(state.request_repaint, state.show_notice)
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
+        self.action_menu = ActionMenu(self)
         self._widget = FrameView(appearance)
         self._saver = CaptureSaver(state.show_notice)
         self.shortcuts = Shortcuts(
@@ -186,7 +194,10 @@ class MasterlessApp(FullScreenApp):
             self.keys.inspector.update_polling(scene, tab_open=self.state.selection.screen == "key")
             if scene.inspection is not self.keys.inspector.seen:
                 scene = replace(scene, inspection=self.keys.inspector.seen)
-            self._widget.show(self.pointer.paint_overlay(self.frame(scene, width, height), scene))
+            frame = self.pointer.paint_overlay(self.frame(scene, width, height), scene)
+            if self.draws_controls:
+                frame = self.action_menu.paint(frame, scene)
+            self._widget.show(frame)
 
     def scene(self, now: int) -> Scene:
         view, shown = self.feed.playback.displayed_view_and_time(self.feed.view, now)
@@ -237,6 +248,9 @@ class MasterlessApp(FullScreenApp):
             can_step=self.steps.source is not None,
             stepping=self.steps.view,
             payloads=self._payloads,
+            write_count=self.keys.write_count,
+            recent_keys=self.keys.recent_keys,
+            draws_controls=self.draws_controls,
         )
 
     def _screenshot_without_payloads(self, title: str) -> str:
@@ -278,13 +292,43 @@ class MasterlessApp(FullScreenApp):
             paint_node_log(frame, scene, scene.selected, self.options.read_log(scene.selected))
         return frame
 
+    def offers(self, scene: Scene) -> list[Offer]:
+        """Return every action that is available now, in display order."""
+        if self.state.closing:
+            return []
+        return self.action_menu.prompt_offers(scene) or self.screen_offers(scene)
+
+    def screen_offers(self, scene: Scene) -> list[Offer]:
+        """Return the actions that are available while no prompt is open."""
+        if self._lesson_list is not None:
+            return self._lesson_list.offers()
+        if not has_state_to_draw(scene.view):
+            return []
+        return available_offers(scene, self.state.selection.screen)
+
+    def perform_offer(self, offer_id: str) -> bool:
+        """Perform an offer. Return False, and do nothing, if it is no longer available."""
+        self.state.dirty = True
+        for offer in (*self.offers(self.displayed_scene()), CANCEL):
+            if offer.id == offer_id:
+                self.action_menu.run(offer.command)
+                return True
+        return False
+
+    def run_lesson_command(self, command: LessonCommand) -> None:
+        if self._lesson_list is not None:
+            self._lesson_list.highlighted = command.number - 1
+            self.switch_program()
+
     def action_do(self, action: Action) -> None:
         """Handle a keyboard shortcut, and repaint immediately. The repaint doesn't wait for queued
         events to be applied.
         """
         if action == "tutorial" and not self.options.tutorial:
             action = "turn"  # Without a tutorial, `t` is the same as `T`.
-        self.perform_action(resolve_action(action, self.state.selection.screen))
+        action = resolve_action(action, self.state.selection.screen)
+        if not (self.action_menu.is_open and self.action_menu.try_handle_action(action)):
+            self.perform_action(action)
         self.state.dirty = True
         if self._pacer.frame_age_us >= TICK_US:
             # A key that is held down repaints at most once per tick.
@@ -292,7 +336,10 @@ class MasterlessApp(FullScreenApp):
 
     def perform_action(self, action: Action) -> None:
         """Perform the action of a shortcut, a click or a command."""
-        if self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
+        if action == "menu":
+            if self.draws_controls and self._lesson_list is None:
+                self.action_menu.try_handle_action(action)
+        elif self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
             if self.state.closing or not self.steps.try_handle_action(action):
                 self.shortcuts.perform(action)
         elif action in ("back", "tutorial"):
@@ -310,6 +357,7 @@ class MasterlessApp(FullScreenApp):
         self.state.selection = replace(self.state.selection, look=EMPTY_SELECTION)
         self.feed.reset(view or ClusterView(), keep_marks_until)
         self.pointer.clear_history()
+        self.action_menu.close()
         self.state.dirty = True
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:  # noqa: ARG002
@@ -347,14 +395,47 @@ class MasterlessApp(FullScreenApp):
         self._widget.set_appearance(self.state.appearance)
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
-        if not self._mouse_enabled():
+        hit, menu = message.hit, self.action_menu
+        name = hit.target if isinstance(hit.target, str) else ""
+        self.state.dirty = True
+        if self.state.closing or self.faults.try_answer_confirmation(""):
             return
-        if self._lesson_list is not None and self._lesson_list.try_handle_click(message.hit.target):
+        if name.startswith(OFFER_TARGET):
+            offer_id = name.removeprefix(OFFER_TARGET)
+            if not self.perform_offer(offer_id):  # A prompt or a submenu hides the other offers.
+                self.perform_offer(CANCEL.id)
+                self.perform_offer(offer_id)
+        elif name.startswith(MENU_PAGE_TARGET):
+            menu.first_row, menu.highlighted = int(name.removeprefix(MENU_PAGE_TARGET)), None
+        elif self._lesson_list is not None and self._lesson_list.try_handle_click(name):
             self.switch_program()
-        elif isinstance(target := message.hit.target, str) and target.startswith(CHOICE_TARGET):
-            self.steps.select_message_or_timer(int(target.removeprefix(CHOICE_TARGET)))
         else:
-            self.pointer.handle_click(message.hit, message.x)
+            menu.cancel_prompt()
+            had_menu = menu.groups == NODE_GROUPS and name == self.state.selection.selected
+            menu.close()
+            if had_menu or not self._try_offer_actions(hit, name):
+                self.pointer.handle_click(hit, message.x)
+
+    def _try_offer_actions(self, hit: ClickRegion, name: str) -> bool:
+        """Select a clicked message or node, and open its menu. Return False if it has no actions."""
+        scene = self.displayed_scene()
+        if name.startswith(CHOICE_TARGET):
+            self.steps.select_message_or_timer(int(name.removeprefix(CHOICE_TARGET)))
+            groups = MESSAGE_GROUPS
+        elif name in scene.view.nodes and scene.can_inject_faults and not scene.frozen:
+            self.state.selection = replace(self.state.selection, selected=NodeId(name))
+            groups = NODE_GROUPS
+        else:
+            return False
+        if self.draws_controls:
+            self.action_menu.open(groups, hit)
+        return True
+
+    def on_frame_view_missed(self) -> None:
+        self.action_menu.cancel_prompt()
+        self.action_menu.close()
+        self.state.selection = replace(self.state.selection, help=False, term="")
+        self.state.dirty = True
 
     def on_frame_view_turned(self, message: FrameView.Turned) -> None:
         if self._mouse_enabled():

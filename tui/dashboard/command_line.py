@@ -106,6 +106,13 @@ class CommandLine:
         return line
 
     @property
+    def key_being_written(self) -> str | None:
+        """The key that has been typed at the write prompt, or None if that prompt is closed."""
+        if self._prompt.line is None:
+            return None
+        return self._write_key or self._prompt.line.text.strip()
+
+    @property
     def filter_text(self) -> str:
         """The active filter, including one that the user is still typing."""
         line = self.input_line
@@ -180,7 +187,7 @@ class CommandLine:
         try:
             if self._truncated:
                 raise InvalidCommandError(TOO_LONG)
-            self._execute(parse_command(line, self._feed.shown_view_and_time()[0]))
+            self.execute(parse_command(line, self._feed.shown_view_and_time()[0]))
         except InvalidCommandError as error:
             self._state.show_notice(str(error))
         self._last_notice = self._state.notice
@@ -193,7 +200,7 @@ class CommandLine:
     def _set_filter(self, text: str) -> None:
         self._state.selection = replace(self._state.selection, filter=text)
 
-    def _execute(self, command: ParsedCommand) -> None:
+    def execute(self, command: ParsedCommand) -> None:
         match command:
             case PressKey(action):
                 self._run_shortcut(action)

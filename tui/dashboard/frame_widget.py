@@ -87,6 +87,9 @@ class _LazyScreenUpdate(CompositorUpdate):
 class FrameView(Widget):
     DEFAULT_CSS = "FrameView { width: 1fr; height: 1fr; }"
 
+    class Missed(Message):
+        """The user clicked a cell that has no target."""
+
     class Resized(Message):
         """The widget's size has changed, so the app must paint a new frame."""
 
@@ -261,6 +264,8 @@ class FrameView(Widget):
     def on_click(self, event: events.Click) -> None:
         if (hit := self._frame.click_region_at(event.x, event.y)) is not None:
             self.post_message(self.Chosen(hit, event.x))
+        else:
+            self.post_message(self.Missed())
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
         event.stop()

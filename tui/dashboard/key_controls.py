@@ -28,6 +28,7 @@ from tui.status.stories.story_selection import update_saved_traces
 from tui.status.text.quorums import quorum_error, quorum_rule
 from tui.view.key_operation import KeyOperation, Quorums, describe_operation, timeline_label
 
+RECENT_KEYS_MAX: Final = 5
 LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
 
 
@@ -35,6 +36,8 @@ class KeyValueControls:
     def __init__(self, state: DashboardState, feed: FactFeed, options: DashboardOptions) -> None:
         self._state, self._feed = state, feed
         self.followed_key = ""
+        self.recent_keys: tuple[str, ...] = ()
+        self.write_count = 0
         self.quorums = Quorums()
         self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
         self.operations = KeyOperationRunner(options.store, self._on_operation)
@@ -42,6 +45,7 @@ class KeyValueControls:
     def track_key(self, key: str) -> None:
         """Select a stored key for all screens to track."""
         self.followed_key = key
+        self.recent_keys = tuple(dict.fromkeys((key, *self.recent_keys)))[:RECENT_KEYS_MAX]
         self.inspector.show_key(key)
         trace = replace(self._state.selection.look, story=None, step=None, only=None)
         self._state.selection = replace(self._state.selection, partition=None, look=trace)
@@ -78,6 +82,8 @@ class KeyValueControls:
             return
         self._feed.playback.apply_command("live", now)
         self.track_key(key)
+        if kind == "put":
+            self.write_count += 1
         self.operations.start(operation, self._feed.view)
 
     def _on_operation(self, operation: KeyOperation) -> None:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
+from tui.offers.data import WORKLOAD_PREFIX
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.coverage import most_common_ring
@@ -29,8 +30,6 @@ FINISHED_MAX: Final = 256
 QUORUM_MAX: Final = 999
 """Largest quorum that is sent. A node rejects any quorum above its number of replicas."""
 READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
-WORKLOAD_PREFIX: Final = "quiz/"
-"""The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
 
 
 def choose_coordinator(

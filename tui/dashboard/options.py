@@ -14,6 +14,7 @@ from tui.draw.themes import (
     AppearanceOptions,
 )
 from tui.names import Action, ScreenName
+from tui.offers.model import Offer
 from tui.scene import Scene
 from tui.view.key_operation import KeyStore
 from tui.view.model import ClusterView
@@ -22,6 +23,10 @@ from tui.view.stepping import Steppable
 
 class LessonList(Protocol):
     """The tutorial's list of lessons, which the demo shows over its running cluster."""
+
+    highlighted: int
+
+    def offers(self) -> list[Offer]: ...
 
     def handle_action(self, action: Action) -> None:
         """Move the highlight if the action is a shortcut that does so."""

@@ -1,0 +1,81 @@
+"""Builds the list of the actions that are available in a scene."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from tui.commands import PressKey
+from tui.keys import KEYS, footer_label, is_available, undo_fault_command
+from tui.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
+from tui.offers.data import data_offers, key_offers, quorum_offers
+from tui.offers.faults import cut_offers, node_offers, split_offers
+from tui.offers.model import CANCEL, Offer, SelectNode
+from tui.offers.steps import step_offers
+from tui.scene import Scene
+from tui.view.format import capitalized
+
+_CLUSTER_ACTIONS: Final[tuple[Action, ...]] = (
+    "undo", "add", "step_mode", "freeze", "live", "replay",
+)  # fmt: skip
+_SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
+    "cut": cut_offers,
+    "key": key_offers,
+    "quorums": quorum_offers,
+}
+
+
+def available_offers(scene: Scene, screen: ScreenName) -> list[Offer]:
+    """Return the actions that are available while no prompt or submenu is open, in display order."""
+    offers = list(_step_offers(scene, screen))
+    if screen != "compare":
+        for name in scene.view.nodes:
+            chosen = name == scene.selected
+            offers.append(Offer(f"select {name}", name, "nodes", SelectNode(name), chosen=chosen))
+        offers += node_offers(scene)
+        offers += data_offers(scene)
+        offers += split_offers(scene)
+    offers += _shortcut_offers(scene, screen, {offer.shortcut for offer in offers})
+    for tab, digit in TAB_DIGITS.items():
+        title = SCREEN_TITLES[tab]
+        offers.append(Offer(f"view {tab}", title, "views", PressKey(tab), digit, tab == screen))
+    return offers
+
+
+def submenu_offers(scene: Scene, submenu: Submenu) -> list[Offer]:
+    return [*_SUBMENUS[submenu](scene), CANCEL]
+
+
+def _step_offers(scene: Scene, screen: ScreenName) -> Iterator[Offer]:
+    steps = scene.stepping
+    if steps is None or scene.frozen:
+        return
+    for offer in step_offers(steps):
+        has_key = screen == "flow" or offer.shortcut == "freeze"
+        yield offer if has_key else replace(offer, key="", shortcut=None)
+    if screen == "flow" and steps.state.background:
+        label = f"{'Hide' if steps.shows_background else 'Show'} unrelated messages"
+        yield Offer("background", label, "steps", PressKey("gossip"))
+
+
+def _shortcut_offers(
+    scene: Scene, screen: ScreenName, already_offered: set[Action | None]
+) -> Iterator[Offer]:
+    """Yield the remaining keyboard shortcuts that would do something now."""
+    for key in KEYS:
+        action = key.action
+        if not key.footer_label or action in already_offered or screen not in key.screens:
+            continue
+        if not is_available(key, scene):
+            continue
+        label = capitalized(footer_label(key, scene, screen))
+        if action == "undo":
+            heals = undo_fault_command(scene) == "reconnect"
+            label = "Heal the network" if heals else "Undo the last fault"
+        offer = Offer(action, label, "cluster", PressKey(action), key.key_label, shortcut=action)
+        is_redundant = action == "step_mode" and scene.stepping is not None and screen == "flow"
+        if action not in _CLUSTER_ACTIONS or is_redundant:
+            offer = replace(offer, id=f"press {action}", group="more")
+        yield offer

@@ -1,0 +1,114 @@
+"""The offers that inject or end a fault."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.analysis.incidents.member_views import ActiveFault
+from cluster.values.fault_actions import FaultAction
+from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
+from tui.keys import BY_ACTION, has_cut_links, is_available, is_isolated, node_to_restart
+from tui.names import Action
+from tui.offers.model import Offer, OpenSubmenu, ReplaceCuts
+from tui.scene import Scene
+from tui.status.state.system import has_left
+from tui.view.model import ClusterView
+
+
+
+def node_offers(scene: Scene) -> Iterator[Offer]:
+    """Yield the faults of the selected node, and the restart of a node that is down."""
+    view, node = scene.view, scene.selected
+    if node is not None and node in view.nodes:
+        is_paused = view.nodes[node].process == "paused"
+        yield from _shortcut_fault(scene, "kill", "Kill", node)
+        yield from _shortcut_fault(scene, "pause", "Resume" if is_paused else "Pause", node)
+        verb = "Reconnect" if is_isolated(view, node) else "Isolate"
+        yield from _shortcut_fault(scene, "isolate", verb, node)
+        if cut_offers(scene):
+            yield Offer("menu cut", f"Cut a link of {node}…", "node", OpenSubmenu("cut"))
+        if _can_split(scene):
+            yield _move_offer(view, node)
+    if (stopped := node_to_restart(view, node)) is not None:
+        yield from _shortcut_fault(scene, "start", "Restart", stopped)
+
+
+def _shortcut_fault(scene: Scene, action: Action, verb: str, node: NodeId) -> Iterator[Offer]:
+    key = BY_ACTION[action]
+    if is_available(key, scene):
+        fault = FaultAction(ORDERS[action], (node,))
+        yield Offer(fault.text, f"{verb} {node}", "node", fault, key.key_label, shortcut=action)
+
+
+def cut_offers(scene: Scene) -> list[Offer]:
+    """Return an offer for each link of the selected node that the user hasn't cut yet."""
+    node = scene.selected
+    if node is None or not is_available(BY_ACTION["isolate"], scene):
+        return []
+    cut_pairs = [
+        {fault.subject, *fault.peers}
+        for fault in _injected_cuts(scene.view)
+        if fault.kind == "cut" and fault.direction == "both"
+    ]
+    offers = []
+    for peer in _members(scene.view):
+        if peer != node and {node, peer} not in cut_pairs:
+            fault = FaultAction("cut", (node, peer))
+            offers.append(Offer(fault.text, f"Cut the link of {node} to {peer}", "prompt", fault))
+    return offers
+
+
+def split_offers(scene: Scene) -> Iterator[Offer]:
+    """Yield the offer that divides an intact network into halves."""
+    if _can_split(scene) and not has_cut_links(scene.view):
+        members = _members(scene.view)
+        fault = FaultAction("partition", members[: len(members) // 2])
+        yield Offer("split", "Split the network", "cluster", fault)
+
+
+def _can_split(scene: Scene) -> bool:
+    # Like adding a node, rearranging the network is offered only in the dashboard's own cluster.
+    return is_available(BY_ACTION["add"], scene) and len(_members(scene.view)) > 1
+
+
+def _members(view: ClusterView) -> tuple[NodeId, ...]:
+    return tuple(name for name in view.nodes if not has_left(view, name))
+
+
+def _injected_cuts(view: ClusterView) -> list[ActiveFault]:
+    """Return the active network cuts, without the reports that nodes make of their own rules."""
+    return [
+        fault
+        for fault in view.casebook.lives.faults
+        if fault.kind in ("partition", "cut", "isolate") and fault.id.node not in view.nodes
+    ]
+
+
+def _move_offer(view: ClusterView, node: NodeId) -> Offer:
+    """Return the offer that moves a node across the latest split, or that starts a split."""
+    cuts, offer_id = _injected_cuts(view), f"move {node}"
+    splits = [fault for fault in cuts if fault.kind == "partition"]
+    if not splits:
+        fault = FaultAction("partition", (node,))
+        return Offer(offer_id, f"Move {node} behind a split", "node", fault)
+    split, members = splits[-1], _members(view)
+    far_side = {*split.peers} ^ {node}
+    near_side = tuple(name for name in members if name not in far_side)
+    faults = [_to_action(view, fault) for fault in cuts if fault is not split]
+    if not 0 < len(near_side) < len(members):
+        label = f"Move {node} back, ending the split"
+    else:
+        label = f"Move {node} to the other side"
+        faults.append(FaultAction("partition", near_side))
+    return Offer(offer_id, label, "node", ReplaceCuts(tuple(dict.fromkeys(faults))))
+
+
+def _to_action(view: ClusterView, fault: ActiveFault) -> FaultAction:
+    """Return the command that injects an active cut again."""
+    if fault.kind == "isolate":
+        return FaultAction("isolate", (fault.subject,))
+    if fault.kind == "cut":
+        return FaultAction("cut", (fault.subject, *fault.peers), one_way=fault.direction != "both")
+    side = tuple(name for name in _members(view) if name not in fault.peers)
+    return FaultAction("partition", side)

@@ -1,0 +1,102 @@
+"""`Offer`, its groups, and the commands that have no typed form."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.values.fault_actions import FaultAction
+from cluster.values.members import NodeId
+from tui.commands import ParsedCommand
+from tui.names import Action, Submenu
+
+OFFER_TARGET: Final = "offer:"
+"""Prefix of the click target of an offer, which is followed by the offer's ID."""
+
+OfferGroup = Literal[
+    "prompt", "lessons", "answers", "lesson", "messages", "message", "steps", "nodes", "node",
+    "data", "cluster", "views", "more",
+]  # fmt: skip
+GROUP_TITLES: Final[dict[OfferGroup, str]] = {
+    "prompt": "Choose",
+    "lessons": "Lessons",
+    "answers": "Your prediction",
+    "lesson": "Lesson",
+    "messages": "In flight",
+    "message": "Selected message",
+    "steps": "Step mode",
+    "nodes": "Nodes",
+    "node": "Selected node",
+    "data": "Reads and writes",
+    "cluster": "Cluster",
+    "views": "Views",
+    "more": "More",
+}
+
+
+class SelectNode(Struct, frozen=True):
+    node: NodeId
+
+
+class SelectItem(Struct, frozen=True):
+    """Selects a waiting message or a timer in step mode."""
+
+    index: int
+
+
+class FollowKey(Struct, frozen=True):
+    key: str
+
+
+class OpenSubmenu(Struct, frozen=True):
+    name: Submenu
+
+
+class Cancel(Struct, frozen=True):
+    """Closes the open prompt, confirmation or submenu."""
+
+
+class ReplaceCuts(Struct, frozen=True):
+    """Heals all links, and then injects these network faults."""
+
+    faults: tuple[FaultAction, ...]
+
+
+class LessonCommand(Struct, frozen=True):
+    """A command that the tutorial or its list of lessons performs."""
+
+    verb: Literal["open", "answer", "next", "previous", "restart"]
+    number: int = 0
+    """The position of the lesson or of the answer, from 1."""
+
+
+OfferCommand = (
+    ParsedCommand
+    | SelectNode
+    | SelectItem
+    | FollowKey
+    | OpenSubmenu
+    | Cancel
+    | ReplaceCuts
+    | LessonCommand
+)
+
+
+class Offer(Struct, frozen=True):
+    """An action that the user can perform now, without typing."""
+
+    id: str
+    """Identifies the offer within its list and between frames, such as "kill n3"."""
+    label: str
+    group: OfferGroup
+    command: OfferCommand
+    key: str = ""
+    """The keyboard shortcut as it is written, or an empty string."""
+    chosen: bool = False
+    """Whether the offer is the current one among alternatives, such as the selected node."""
+    shortcut: Action | None = None
+    """The action of `key`."""
+
+
+CANCEL: Final = Offer("cancel", "Cancel", "prompt", Cancel(), key="esc")
