@@ -16,7 +16,6 @@ from tui.status.state.system import has_left
 from tui.view.model import ClusterView
 
 
-
 def node_offers(scene: Scene) -> Iterator[Offer]:
     """Yield the faults of the selected node, and the restart of a node that is down."""
     view, node = scene.view, scene.selected
