@@ -188,5 +188,4 @@ async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: F
     async with inspecting(cluster.address(C1, C2, C3, C4, C5)) as inspector:
         seen = await inspector.settled()
     assert alarms(seen) == ["idle-member-down"]
-    with pytest.raises(ValueError, match="c5@127"):  # Two nodes share this host.
-        predict_outage(seen.view, seen.poll.at, ["127.0.0.11"])
+    assert predict_outage(seen.view, seen.poll.at, ["127.0.0.11"]).nodes == [C1, "c5@127.0.0.11"]

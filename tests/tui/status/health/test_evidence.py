@@ -269,3 +269,16 @@ def test_a_poll_without_new_reports_can_end_a_measurement() -> None:
     facts = differ.diff(with_replica(Replica(C, "follower", "unknown")))
     facts += differ.diff(replace(decided, rows={}))
     assert fold(ClusterView(), facts).observed.evidence == decided.evidence
+
+
+async def test_a_measurement_does_not_end_on_an_expired_report(monkeypatch) -> None:
+    later = clock.now() + 20_000_000
+    polls = iter([poll(unsettled=True), poll(read=(A, B), at=later), poll(at=later + 1)])
+
+    class SlowAdapter(Adapter):
+        async def look(self, _every_us: int) -> Poll:
+            return next(polls)
+
+    monkeypatch.setattr(polled, "AGAIN_S", 0)
+    monkeypatch.setattr(polled, "open_adapter", lambda *_, **__: SlowAdapter(poll()))
+    assert (await polled.read_cluster("etcd://127.0.0.1:1")).at == later + 1

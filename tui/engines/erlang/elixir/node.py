@@ -148,8 +148,10 @@ class ApplicationReader:
                 yield f"{registry} for duplicate names", names.skipped
         for ring, reason in self.rings.skipped.items():
             yield f"the libring ring {ring}", reason
-        for machine, reason in self.servers.machines.skipped.items():
-            yield f"the state machine {format_pid(machine)} for postponed calls", reason
+        # A broker's large state machines are its Raft replicas, whose progress is checked instead.
+        if "rabbit_sup" not in self.registered:
+            for machine, reason in self.servers.machines.skipped.items():
+                yield f"the state machine {format_pid(machine)} for postponed calls", reason
         for server in self.servers.blocked:
             if server.may_block_by_design and server.blocked_s >= CALL_S:
                 calls = f"{counted(server.postponed, 'call')} for over {CALL_S:.0f} s"
