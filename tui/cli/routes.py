@@ -65,7 +65,7 @@ def tunnel_advice(failure_kind: str, address: str) -> str:
 
     is_local = re.search(r"(^|[/@])(127\.[\d.]+|localhost|\[::1\])([:,?]|$)", address)
     if (route := current_route()) is not None:
-        if route.maps_addresses and failure_kind in ("timeout", "closed", "other"):
+        if failure_kind in ("timeout", "closed", "other") and route.maps_addresses:
             return ". A forwarded port accepts connections even if the node or its host is down"
         return ""
     if is_local and failure_kind == "closed":

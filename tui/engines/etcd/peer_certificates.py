@@ -13,7 +13,7 @@ from math import inf
 from typing import Final
 
 from cluster.client.connection_log import ConnectionLog, log_connections
-from cluster.client.connections import open_socket
+from cluster.client.connections import open_streams
 from cluster.client.routing import current_route
 from cluster.client.tls import certificate_reading_context
 from cluster.runtime.tasks import cancel_and_wait
@@ -93,13 +93,10 @@ async def _probe(address: str | None) -> ConnectionLog:
     host, _, port = address.rpartition(":")
     with log_connections(log), suppress(OSError, ValueError, OverflowError):
         async with asyncio.timeout(TIMEOUT_S if current_route() else CONNECT_TIMEOUT_S):
-            sock = await open_socket(host, int(port))
-        transport, _ = await asyncio.get_running_loop().create_connection(
-            asyncio.Protocol,
-            sock=sock,
-            ssl=certificate_reading_context(),
-            server_hostname=host.strip("[]"),
-            ssl_handshake_timeout=TIMEOUT_S,
-        )
-        transport.abort()
+            _, writer = await open_streams(host, int(port))
+        try:
+            context, name = certificate_reading_context(), host.strip("[]")
+            await writer.start_tls(context, server_hostname=name, ssl_handshake_timeout=TIMEOUT_S)
+        finally:
+            writer.transport.abort()
     return log
