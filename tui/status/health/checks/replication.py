@@ -11,6 +11,7 @@ from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
 from tui.status.state.assessment import Assessment
 from tui.status.state.requirements import replicas_in_state
+from tui.view.format import with_verb
 
 REPLICA_ALARMS: Final = ("replica-diverged", "replica-behind")
 """The subcodes of the alarms that carry an adapter's cause and next step."""
@@ -36,12 +37,13 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
     for finding in view.adapter_findings:
         if finding.alarm and finding.code != "answers-slow":
             explained.update(finding.nodes)
+    recovering: list[NodeId] = []
     for replica in replicas_in_state(evidence, "behind"):
         name = replica.node
         if name in explained or (name in view.nodes and view.nodes[name].filling):
             continue
         if replica.is_recovering:
-            yield info_finding("replica-recovering", f"{name} is still catching up", nodes=(name,))
+            recovering.append(name)
             continue
         yield Finding(
             "copies-missing",
@@ -53,6 +55,9 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
             first_step=f"check {name}",
             subcode="replica-behind",
         )
+    if recovering:
+        text = f"{with_verb(recovering, 'is', 'are')} still catching up"
+        yield info_finding("replica-recovering", text, nodes=recovering)
 
 
 def check_caveats(assessment: Assessment) -> Iterator[Finding]:
