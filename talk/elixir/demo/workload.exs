@@ -32,3 +32,9 @@ defmodule Workload do
     end
   end
 end
+
+# Open the rooms one at a time. Concurrent registrations compete for the lock of :global, and can
+# take many seconds on a busy machine.
+for number <- 1..12, room = "room-#{number}", :global.whereis_name(room) == :undefined do
+  Quiz.MergingRoom.open(room, Quiz.Placement.home(room))
+end
