@@ -54,7 +54,7 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
     slides = list(deck.slides)
-    place = [slide.title for slide in slides].index("A replica that was down catches up")
+    place = [slide.title for slide in slides].index("CP or AP?")
     sequence = replace(slides[place].diagrams[0], kind="sequence")
     slides[place] = replace(slides[place], diagrams=(sequence,))
     deck = replace(deck, slides=tuple(slides))
@@ -66,7 +66,7 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         await performance.wait_until_idle()
         await backend.pass_time(60 * SECOND)
         performance.tick()
-        assert backend.stands == "kill n2"
+        assert backend.stands == "partition n1,n2"
         story, rows_before = playing_trace_and_rows_played(app.slide_scene().scene)
         assert story is not None
         assert operation_kind(story) == "put"
