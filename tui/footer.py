@@ -172,7 +172,7 @@ def _shortcut_priorities(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if not has_fault:
         ranks["add"] = 6 if selected else 4
     if selected:
-        ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}
+        ranks |= {"kill": ranks.get("kill", 5), "menu": 4, "pause": 5, "isolate": 5, "node": 5}
     ranks |= {"step_mode": 3, "undo": 6, **time}
     if controls_simulation(scene) or not scene.can_inject_faults:
         ranks |= {"freeze": 3 if controls_simulation(scene) else 5, "rewind": 6, "filter": 7}

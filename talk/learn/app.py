@@ -23,12 +23,13 @@ from talk.learn.card import ANSWER_TARGET
 from talk.learn.controls import KeyOrCommand, matches_step_command, user_input_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
-from talk.learn.offers import ALL_LESSONS, BACK_TO_LESSON, lesson_offers
+from talk.learn.offers import ALL_LESSONS, BACK_TO_LESSON, RESTART, lesson_offers
 from talk.learn.progress import CompletedLessons
 from talk.learn.reader import CHOOSE_FIRST, LessonUserActions
 from talk.learn.screen import (
     FooterKey,
     StepDiagram,
+    conceal_predictions,
     dim_frame,
     displayed_diagram,
     looped_animation_data,
@@ -58,19 +59,22 @@ from tui.screens.sheets.start import paint_startup_screen
 from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05
+SOLVED_PAUSE_S: Final = 1.5
+"""Seconds for which Enter is ignored after it has delivered the message that solves a challenge."""
 _LESSON_KEYS: Final[tuple[FooterKey, ...]] = (
     ("bksp", "back", "return"),
-    ("ctrl+r", "restart", None),
+    ("ctrl+r", "restart", RESTART),
     ("t", "all lessons", "tutorial"),
     ("e", "explain", "explain"),
     ("q", "quit", "quit"),
 )
 _CHALLENGE_KEYS: Final[tuple[FooterKey, ...]] = (
     ("↑↓", "node", None),
+    ("o", "actions", "menu"),
     ("w", "write", "write"),
     (":", "command", "command"),
     ("d", "step mode", "step_mode"),
-    ("ctrl+r", "restart", None),
+    ("ctrl+r", "restart", RESTART),
     ("?", "all keys", "help"),
     ("t", "all lessons", "tutorial"),
     ("q", "quit", "quit"),
@@ -129,6 +133,7 @@ class TutorialApp(MasterlessApp):
         self.animations = AnimationPlayer(1)
         """The overlay animation. Set its `film` in advance where worker processes are unavailable."""
         self._page, self._pages = 0, 1
+        self._ignores_enter_until = 0.0
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
 
@@ -201,8 +206,7 @@ class TutorialApp(MasterlessApp):
         if state.phase != "running":
             self.keys.quorums = self.session.backend.quorums
         if state.step.is_challenge and state.showing_result:
-            # Return to the card, because the reader may have solved the challenge on another tab.
-            self.state.selection = replace(self.state.selection, screen="home", help=False)
+            self._show_solved_challenge()
         if is_guided and state.step.action is not None:
             self._select_pending_message_for(state.step.action)
         node = user_input_for_action(state.step.action).node if is_guided else ""
@@ -213,6 +217,13 @@ class TutorialApp(MasterlessApp):
         key = view.options.get("key") if view is not None else None
         if key is not None and key != self.keys.followed_key:
             self.keys.track_key(key)
+
+    def _show_solved_challenge(self) -> None:
+        """Return to the card, because the reader may have solved the challenge on another tab."""
+        if self.steps.view is not None and self.state.selection.screen == "flow":
+            self._ignores_enter_until = monotonic() + SOLVED_PAUSE_S
+        self.action_menu.close()
+        self.state.selection = replace(self.state.selection, screen="home", help=False)
 
     def _select_pending_message_for(self, action: Act) -> None:
         """Select the waiting message that a step's action is about."""
@@ -236,7 +247,8 @@ class TutorialApp(MasterlessApp):
         if not self._is_lesson_visible():
             offers.insert(0, BACK_TO_LESSON)
         others = super().screen_offers(scene)
-        if state.phase != "ready":  # While a cue runs, the lesson rejects changes to the cluster.
+        # While a cue runs, the lesson rejects changes to the cluster.
+        if state.phase != "ready" and not scene.frozen:
             others = [offer for offer in others if offer.group in ("nodes", "views", "more")]
         return offers + others
 
@@ -340,6 +352,7 @@ class TutorialApp(MasterlessApp):
             self.action_do("run")
         elif isinstance(target, str) and target.startswith(ANSWER_TARGET):
             message.prevent_default()
+            self.on_frame_view_missed()
             if self.session is not None and self.session.state.has_open_question:
                 self._choose_answer(self.session.state, int(target.removeprefix(ANSWER_TARGET)))
 
@@ -353,6 +366,8 @@ class TutorialApp(MasterlessApp):
         if action in ("next_node", "previous_node") and state.has_open_question:
             self._page = self._pages - 1
             state.select_adjacent_answer(1 if action == "next_node" else -1)
+        elif action in ("node", "run") and monotonic() < self._ignores_enter_until:
+            self._ignores_enter_until = monotonic() + SOLVED_PAUSE_S
         elif action in ("node", "run"):
             self._advance_lesson(self.session)
         elif action == "return" and self._page:
@@ -404,6 +419,12 @@ class TutorialApp(MasterlessApp):
 
     # --- painting --------------------------------------------------------------------------------
 
+    def scene(self, now: int) -> Scene:
+        scene = super().scene(now)
+        if self.session is None:
+            return scene
+        return conceal_predictions(scene, self.session.state)
+
     def frame(self, scene: Scene, width: int, height: int) -> Frame:
         if width < SMALLEST[0] or height < SMALLEST[1]:
             return super().frame(scene, width, height)
@@ -445,15 +466,21 @@ class TutorialApp(MasterlessApp):
         if scene.typing is not None:
             paint_prompt_overlay(frame, scene.typing, scene)
         else:
-            past: tuple[FooterKey, ...] = (("L", "back to live", "live"),) if scene.frozen else ()
-            tabs: tuple[FooterKey, ...] = (("2-0", "other tabs", None),)
-            if session.state.has_open_question:
-                tabs = ()
-            keys = _CHALLENGE_KEYS if session.state.has_unsolved_challenge else _LESSON_KEYS
-            paint_lesson_footer(
-                frame, scene, (*past, *keys, *tabs, *(_MORE_KEYS if keys is _LESSON_KEYS else ()))
-            )
+            paint_lesson_footer(frame, scene, self._footer_keys(session.state, scene))
         return frame
+
+    def _footer_keys(self, state: LessonState, scene: Scene) -> list[FooterKey]:
+        """Return the shortcuts of the footer whose actions are on offer."""
+        keys: list[FooterKey] = [("L", "back to live", "live")]
+        keys += _CHALLENGE_KEYS if state.has_unsolved_challenge else _LESSON_KEYS
+        if not state.has_open_question:
+            keys.append(("2-0", "other tabs", None))
+        if not state.has_unsolved_challenge:
+            keys += _MORE_KEYS
+        offered = {None, RESTART, *(offer.shortcut for offer in self.screen_offers(scene))}
+        if self._page:
+            offered.add("return")
+        return [(key, label, action) for key, label, action in keys if action in offered]
 
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
         has_cluster = has_state_to_draw(scene.view)

@@ -15,7 +15,7 @@ from cluster.store.ring import build_ring, key_hash, partition_of, rendezvous_sc
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.scene import Scene, node_colour_index
 from tui.status.state.coverage import most_common_ring
 
@@ -96,9 +96,9 @@ def _paint_partition_moves(
     joined = set(new) - set(old)
     needed = sum(name in joined for name in new)
     x = frame.text(box.x, box.y, f"{title}: ", "title", bold=True)
-    summary = f"{sum(moved)} of {len(moved)} move, {needed} of them to the new node"
-    if len(summary) > box.right - x:
-        summary = summary.replace(" of them", "")
+    count = f"{sum(moved)} of {len(moved)} move"
+    summaries = (f"{count}, {needed} of them to the new node", f"{count}, {needed} to the new node")
+    summary = first_fitting(summaries, box.right - x) or count
     frame.text(x, box.y, fit(summary, box.right - x), "warn")
     left, bands = box.x + _LABEL_WIDTH, _partition_ranges_per_row(len(moved), box.width)
     if box.height <= _BAND_ROWS * len(bands):

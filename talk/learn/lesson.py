@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.values.steps import STEP_SYNTAX
+from cluster.values.steps import MESSAGE_KINDS, STEP_SYNTAX
 from talk.deck.markdown import join_lines
 from talk.deck.model import (
     Act,
@@ -269,6 +269,8 @@ def _check_diagrams(slide: Slide) -> None:
             message = f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}"
         elif view.options.get("panel", PANELS[0]) not in PANELS:
             message = f"unknown panel; use one of: {', '.join(PANELS)}"
+        elif view.options.get("hide", MESSAGE_KINDS[0]) not in MESSAGE_KINDS:
+            message = f"`hide` needs a kind of message; use one of: {', '.join(MESSAGE_KINDS)}"
         else:
             continue
         raise DeckError(slide.path, view.line, message)

@@ -14,6 +14,9 @@ from tui.offers.model import LessonCommand, Offer
 ALL_LESSONS: Final = Offer(
     "lessons", "All lessons", "lesson", PressKey("tutorial"), "t", shortcut="tutorial"
 )
+RESTART: Final = Offer(
+    "restart", "Restart the lesson", "lesson", LessonCommand("restart"), "ctrl+r"
+)
 BACK_TO_LESSON: Final = Offer("to lesson", "Back to the lesson", "lesson", PressKey("home"), "esc")
 
 
@@ -36,6 +39,8 @@ def lesson_offers(state: LessonState) -> Iterator[Offer]:
         label = instruction if ". " in instruction else instruction.removesuffix(".")
         yield Offer("hint" if is_hint else "next", label, "lesson", LessonCommand("next"))
     if state.phase == "ready" and not state.detour and (state.shown or state.showing_result):
-        yield Offer("previous", "Back", "lesson", LessonCommand("previous"), "bksp")
-    yield Offer("restart", "Restart the lesson", "lesson", LessonCommand("restart"), "ctrl+r")
+        yield Offer(
+            "previous", "Back", "lesson", LessonCommand("previous"), "bksp", shortcut="return"
+        )
+    yield RESTART
     yield ALL_LESSONS

@@ -25,8 +25,8 @@ from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView
 
 BUSY: Final = "the lesson is still working. Try again when it has finished"
-CHOOSE_FIRST: Final = "you haven't predicted the result yet. Press the number of an answer"
-ALREADY_DONE: Final = "you have already done this step. Press enter to go forward"
+CHOOSE_FIRST: Final = "you haven't predicted the result yet. Choose an answer first"
+ALREADY_DONE: Final = "you have already done this step. Go on to the next one"
 _POLL_S: Final = 0.05
 
 
@@ -70,6 +70,12 @@ class LessonUserActions:
             while state.phase == "running" and not session.operations:  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
             return next(iter(session.operations), operation)
+        goal_key = state.step.tracked_key if state.has_unsolved_challenge else ""
+        is_unrelated = operation.key not in (goal_key, *state.lesson.accessed_keys)
+        if goal_key and is_unrelated and operation.kind == "put":
+            return replace(
+                operation, outcome="failed", detail=f"this challenge needs the key {goal_key}"
+            )
         act = state.step.action if state.next_action in ("act", "choose") else None
         act = None if state.step.is_challenge else act
         if act and (act.verb, act.args[:1], operation.kind) == ("write", (operation.key,), "put"):

@@ -12,6 +12,8 @@ from talk.learn.lesson import Lesson
 from talk.learn.screen import (
     OVERLAY_LOOP_US,
     StepDiagram,
+    conceal_predictions,
+    conceal_verdict,
     displayed_diagram,
     looped_animation_data,
     paint_step_diagram,
@@ -67,6 +69,7 @@ class SvgRowStore:
             frame, top = Frame(width, height + 1), 1
             if diagram.view.kind != "overlay":
                 paint_health_summary(frame, scene, "home", None, "")
+                conceal_verdict(frame, scene)
                 top = 2
             paint_step_diagram(frame, scene, Box(0, top, width, height + 1 - top), diagram)
             _erase_tab_shortcuts(frame)
@@ -132,7 +135,7 @@ async def record_lesson(
                 story_selection=selection,
                 stepping=None if steps is None else StepModeView(steps),
             )
-            clip += frames_of(view, scene, session)
+            clip += frames_of(view, conceal_predictions(scene, state), session)
 
     state = await run_lesson(lesson, backend, page_delay_us=READING_US, on_tick=record)
     return RecordedLesson(state, clips)

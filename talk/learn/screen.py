@@ -28,11 +28,13 @@ from talk.pictures.slide import DiagramData, render_diagram
 from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
+from tui.offers.model import OFFER_TARGET, Offer
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.chrome.tabs import BAR
+from tui.screens.chrome.verdict_bar import ROW as VERDICT_ROW
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.observed.picture import paint_cluster_panel
@@ -48,6 +50,7 @@ from tui.screens.stepping.screen import paint_banner, paint_compact_layout
 from tui.screens.stepping.sequence import paint_sequence
 from tui.view.key_inspection import KeyCopy
 
+PREDICT_FIRST: Final = "The status is hidden while you predict."
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
 _LARGE: Final = Box(0, 0, 110, 30)
 _SIDE_BY_SIDE_WIDTH: Final = 76
@@ -58,7 +61,7 @@ _WIDE_PANEL_ROWS: Final = 17
 _RECOVERY_ROWS: Final = 5
 _PANEL_ROWS: Final = {"ring": 11, "matrix": 14, "sequence": 14}
 """The heights of the panels that need more than one row per node."""
-FooterKey = tuple[str, str, Action | None]
+FooterKey = tuple[str, str, Action | Offer | None]
 """A key, its label, and the action that a click performs."""
 
 
@@ -81,6 +84,21 @@ def looped_animation_data(traces: tuple[BroadcastTrace, ...], position_us: int) 
 def displayed_diagram(state: LessonState) -> Diagram | None:
     has_started = state.showing_result or state.phase == "running"
     return state.step.diagram_after_action if has_started else state.step.view
+
+
+def conceal_predictions(scene: Scene, state: LessonState) -> Scene:
+    """Return the scene without the parts that would answer the lesson's question."""
+    scene = replace(scene, awaits_prediction=state.has_open_question)
+    diagram = displayed_diagram(state)
+    if scene.stepping is None or diagram is None or "hide" not in diagram.options:
+        return scene
+    return replace(scene, stepping=scene.stepping.conceal(diagram.options["hide"]))
+
+
+def conceal_verdict(frame: Frame, scene: Scene) -> None:
+    if scene.awaits_prediction:
+        frame.remove_click_targets(VERDICT_ROW, 1)
+        frame.text(0, VERDICT_ROW, f" {PREDICT_FIRST}".ljust(frame.width), "muted", bg=BAR)
 
 
 def paint_lesson(
@@ -113,7 +131,7 @@ def paint_lesson(
         and not _fills_width(picture.view)
     ):
         rows = panel_height(scene, picture.view)
-        if picture.view.options.get("with") == "stages":
+        if picture.view.options.get("with") == "stages" and not scene.awaits_prediction:
             body, recovery = body.split_bottom(_RECOVERY_ROWS)
             paint_recovery_panel(frame, quiet, recovery)
         ring, column = body.split_left(min(2 * body.height + 4, body.width * 49 // 100))
@@ -127,6 +145,7 @@ def paint_lesson(
         top, card = body.split_bottom(min(rows, body.height - 3))
         paint_step_diagram(frame, quiet, top, picture)
     paint_chrome(frame, scene, "home")
+    conceal_verdict(frame, scene)
     if scene.stepping is not None:
         paint_banner(frame, scene.stepping)
     if card is None:
@@ -166,7 +185,8 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
     if box.width >= _SIDE_BY_SIDE_WIDTH:
         ring, panel = box.split_left(min(box.width * 19 // 40, 2 * box.height + 14))
         rows = panel_height(scene, picture.view)
-        if panel.height - rows >= _MESSAGES_ROWS and picture.view.kind != "sequence":
+        adds_messages = picture.view.kind != "sequence" and not scene.awaits_prediction
+        if panel.height - rows >= _MESSAGES_ROWS and adds_messages:
             panel, messages = panel.split_top(rows)
             paint_messages_panel(frame, scene, messages)
     else:
@@ -226,7 +246,8 @@ def paint_lesson_footer(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -
         if action in scene.unsupported or x + len(cap) + len(label) + 1 >= frame.width:
             continue
         if action is not None:
-            frame.add_hitbox(x, y, len(cap) + len(label) + 1, 1, Button(action))
+            target = OFFER_TARGET + action.id if isinstance(action, Offer) else Button(action)
+            frame.add_hitbox(x, y, len(cap) + len(label) + 1, 1, target)
         x = frame.text(x, y, cap, "accent", bg=BAR, bold=True)
         x = frame.text(x, y, f" {label}", "muted", bg=BAR) + 2
 

@@ -72,6 +72,7 @@ from tui.view.stepping import CHOICE_TARGET
 
 SWITCH: Final = -1
 """The status with which the demo exits to open the tutorial, and the tutorial to open the demo."""
+LATIN_ONLY: Final = "Shortcuts need a Latin keyboard layout. You can also click a node."
 SMALLEST: Final = (40, 12)
 
 
@@ -384,6 +385,8 @@ class MasterlessApp(FullScreenApp):
         elif event.key in BOUND:
             # The key arrived before the preceding Enter closed the prompt, so its binding was skipped.
             self.action_do(BOUND[event.key])
+        elif event.character and event.character.isalpha() and not event.character.isascii():
+            self.state.show_notice(LATIN_ONLY)
 
     def on_paste(self, event: Paste) -> None:
         self.command_line.paste(event.text)

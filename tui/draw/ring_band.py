@@ -29,6 +29,8 @@ from tui.glyphs import GlyphSet
 
 Weight = Literal["full", "half", "line", "broken"]
 """How much of the band's thickness an arc fills. A "broken" arc has every second dot."""
+Texture = Literal["solid", "dotted", "crossed"]
+"""The pattern of an arc, which tells its state to a reader who can't distinguish the colours."""
 
 _SEGMENT_DOTS_MIN: Final = 2.6
 """Mean length of a segment below which separate segments would look like noise."""
@@ -50,6 +52,7 @@ class Arc(NamedTuple):
     role: str
     weight: Weight = "full"
     priority: int = 0
+    texture: Texture = "solid"
 
 
 class RingSegment(NamedTuple):
@@ -109,7 +112,18 @@ class _RingCell(NamedTuple):
 
 def legend_swatch(arc: Arc, glyphs: GlyphSet) -> StyledSpan:
     """Return the text and the colour role that represent a partition's style in a legend."""
-    return _SWATCHES[glyphs][arc.weight] * 2, arc.role
+    return _apply_texture(_SWATCHES[glyphs][arc.weight], arc.texture, glyphs) * 2, arc.role
+
+
+def _apply_texture(character: str, texture: Texture, glyphs: GlyphSet) -> str:
+    if texture == "solid" or character == " ":
+        return character
+    if glyphs != "braille":
+        return "x" if texture == "crossed" else _SWATCHES[glyphs]["broken"]
+    dots = ord(character) - _BRAILLE
+    if texture == "crossed":
+        return "×" if dots.bit_count() > 1 else character
+    return chr(_BRAILLE + (dots & _ALTERNATE_DOTS or dots))
 
 
 @lru_cache(maxsize=8)
@@ -248,6 +262,7 @@ def draw_ring(
     for cell, arc in zip(cells, shown, strict=True):
         mask = kept.get((cell.x, cell.y), 0) if is_cut else 0xFF
         if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
+            character = _apply_texture(character, arc.texture, glyphs)
             frame.set_cell(cell.x, cell.y, character, intern_style(CellStyle(arc.role)))
     boxes = (
         segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, Protocol
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.values.steps import StepCommand, StepMessage, StepState, StepTimer
 
@@ -30,6 +31,28 @@ class StepModeView(Struct, frozen=True):
     selected: int = 0
     """An index into `choices`."""
     shows_background: bool = False
+    concealed: tuple[StepMessage, ...] = ()
+    """The waiting messages whose purpose a lesson asks the reader to predict."""
+
+    def conceal(self, kind: str) -> StepModeView:
+        """Return the view without any text that describes the waiting messages of this kind."""
+        state = self.state
+        label = "reply: ?" if kind == "reply" else "message: ?"
+        masks = {m: replace(m, label=label, details=()) for m in state.messages if m.kind == kind}
+        if not masks:
+            return self
+        state = replace(
+            state,
+            sentence='The content of a message with a "?" is hidden until it arrives.',
+            forecast="",
+            replicas=tuple(replace(replica, note="") for replica in state.replicas),
+            progress="has messages in flight",
+            messages=tuple(masks.get(message, message) for message in state.messages),
+            history=tuple(
+                masks.get(e, e) if isinstance(e, StepMessage) else e for e in state.history
+            ),
+        )
+        return replace(self, state=state, concealed=tuple(masks.values()))
 
     @property
     def pending_items(self) -> tuple[StepMessage | StepTimer, ...]:

@@ -40,6 +40,7 @@ from tui.screens.sheets.action_menu import MenuView, paint_action_menu, paint_pr
 NODE_GROUPS: Final[tuple[OfferGroup, ...]] = ("node", "data")
 MESSAGE_GROUPS: Final[tuple[OfferGroup, ...]] = ("message",)
 ALL_GROUPS: Final[tuple[OfferGroup, ...]] = ("message", "steps", "node", "data", "cluster")
+_DEFAULTS: Final = ("deliver", "fire", "write")
 _MOVES: Final[dict[Action, int]] = {"next_node": 1, "previous_node": -1}
 
 
@@ -127,14 +128,18 @@ class ActionMenu:
     def _show_submenu(self, submenu: Submenu | None) -> None:
         self.submenu, self.first_row = submenu, 0
         if self.highlighted is not None:
-            rows = self._rows(self.host.displayed_scene())
-            self.highlighted = next((row for row in rows if row.id == "write"), rows[0]).id
+            self._highlight_default()
+
+    def _highlight_default(self) -> None:
+        """Highlight the next step or the write if one is offered, so that Enter causes no fault."""
+        ids = [row.id for row in self._rows(self.host.displayed_scene())]
+        self.highlighted = next((each for each in ids if each in _DEFAULTS), ids[0])
 
     def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut. One that the menu doesn't use closes it, and False is returned."""
         if action == "menu" and self.highlighted is None:
             self.groups = self.groups or ALL_GROUPS
-            self.highlighted = self._rows(self.host.displayed_scene())[0].id
+            self._highlight_default()
             return True
         if not self.is_open:
             return False
@@ -144,7 +149,7 @@ class ActionMenu:
         rows = self._rows(self.host.displayed_scene())
         ids = [row.id for row in rows]
         if self.highlighted not in ids:  # Enter must not perform the offer that took its place.
-            self.highlighted = ids[0]
+            self._highlight_default()
         elif action in _MOVES:
             self.highlighted = ids[(ids.index(self.highlighted) + _MOVES[action]) % len(ids)]
         else:

@@ -24,6 +24,7 @@ def paint_prompt_overlay(frame: Frame, line: TypedLine, scene: Scene) -> None:
 def paint_input(frame: Frame, line: TypedLine) -> None:
     """Draw the input line, scrolling long text to keep the cursor visible."""
     y = frame.height - 1
+    frame.remove_click_targets(y, 1)
     frame.text(0, y, " " * frame.width, bg=_BG)
     x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)
     room = max(1, frame.width - x - 2)

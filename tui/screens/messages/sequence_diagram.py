@@ -125,6 +125,8 @@ class DiagramStyle(NamedTuple):
     """A text for the margin of each row, for a diagram that isn't `detailed`."""
     long_labels: bool = False
     """Whether to spread the lifelines over the whole width."""
+    targets: tuple[str, ...] = ()
+    """The click target of each row's arrow, or an empty string for a row without one."""
 
 
 def paint_diagram(
@@ -139,7 +141,7 @@ def paint_diagram(
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
     names = {lane.name for lane in lifelines}
     indexes = [i for i, row in enumerate(diagram.rows) if {row.source, row.target} <= names]
-    if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
+    if area.width < LANE_GAP_MIN or area.height < 2 or not (indexes or (style.stepping and names)):
         return len(diagram.rows)
     has_room = style.detailed and area.height > len(indexes) + 1
     with_roles = bool(diagram.roles) and (has_room or style.stepping)
@@ -167,6 +169,9 @@ def paint_diagram(
             frame.add_hitbox(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
         elif style.times:
             frame.text(box.x, line, style.times[index], "muted")
+        if style.targets and style.targets[index]:
+            left, right = sorted((columns[row.source], columns[row.target]))
+            frame.add_hitbox(left, y, right - left + 1, height, style.targets[index])
         if index == style.selected:
             top = max(y, line - 1) if row.is_arrow else line
             highlight_box(frame, Box(box.x, top, box.width, line - top + 1))

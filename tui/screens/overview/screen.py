@@ -5,6 +5,8 @@
 │               │╭ Ownership ──╮     Events appears from about 120x36, and Ownership from about
 ╰───────────────╯╭ Events ─────╮     200x55. Below 80x24, the ring and then the messages give way
 ╭ Recovery ────────────────────╮     to the membership. A user's workload adds the Clients panel.
+
+A narrow, tall screen has the ring at the top, and below it the panels for which rows remain.
 """
 
 from __future__ import annotations
@@ -82,7 +84,17 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
         ring, body = body.split_left(ring_width)
         panels.append((paint_cluster_panel, ring))
+    elif body.height >= max(_RING_MIN.height, body.width // 3) or not scene.draws_controls:
+        return panels + _arrange_portrait(scene, body)
     return panels + _stack_panels_in_column(scene, body)
+
+
+def _arrange_portrait(scene: Scene, body: Box) -> list[PlacedPanel]:
+    """Lay out a screen that has no room beside the ring. The web page shows one picture at a time."""
+    ring, rest = body.split_top(min(body.height, body.width // 2))
+    if rest.height < _MEMBERSHIP_MIN_ROWS or not scene.draws_controls:
+        return [(paint_cluster_panel, body)]
+    return [(paint_cluster_panel, ring), *_stack_panels_in_column(scene, rest)]
 
 
 def _arrange_application_panels(scene: Scene, body: Box) -> list[PlacedPanel]:

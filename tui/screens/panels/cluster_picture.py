@@ -26,7 +26,7 @@ from tui.draw.frame import CellStyle, ColourRole, Frame, StyledText, StyledVaria
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel, paste_with_click_targets
-from tui.draw.ring_band import Arc, RingSegment, Weight, legend_swatch, segment_label_boxes
+from tui.draw.ring_band import Arc, RingSegment, Texture, Weight, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
@@ -81,6 +81,12 @@ _WEIGHTS: Final[dict[Health, Weight]] = {
     Health.CRITICAL: "broken",
 }
 """The shapes that show a partition's health without colour."""
+_TEXTURES: Final[dict[Health, Texture]] = {
+    Health.FULL: "solid",
+    Health.DEGRADED: "dotted",
+    Health.CRITICAL: "crossed",
+}
+"""The patterns that accompany the colours. They leave the thickness free to show a highlight."""
 _ARCHITECTURES: Final = {
     "single": "one fixed master",
     "primary": "a master and its workers",
@@ -357,13 +363,14 @@ def _partition_arc(
     one gets the colour `highlight`. Unless the ring is `ring_is_healthy`, the other partitions are drawn thinner.
     """
     role, weight = _ROLES[health], _WEIGHTS[health] if monochrome else "full"
+    texture = "solid" if monochrome else _TEXTURES[health]
     if highlighted is None:
-        return Arc(role, weight, health)
+        return Arc(role, weight, health, texture)
     if highlighted:
-        return Arc(role if health else highlight, weight, health)
+        return Arc(role if health else highlight, weight, health, texture)
     if ring_is_healthy:
         return Arc(role, "line" if monochrome else "full")
-    return Arc(role, "line" if monochrome and health < Health.CRITICAL else "half", health)
+    return Arc(role, "line" if monochrome and health < Health.CRITICAL else "half", health, texture)
 
 
 def ring_arcs_and_has_highlight(

@@ -68,7 +68,7 @@ from tui.status.state.client_writes import ReadBack, read_back_result
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import has_suspect_state
 from tui.status.text.incident_summary import missing_data_text, outage_and_recovery_us
-from tui.view.format import capitalized, duration
+from tui.view.format import capitalized, duration, with_verb
 from tui.view.text_width import center, text_width
 
 COUNTDOWN_COLUMNS: Final = 8
@@ -432,6 +432,8 @@ def _paint_forecast(
     can_start = is_target and scene.takes_keys and is_available(BY_ACTION["start"], scene)
     key = f" Press s to start {forecast.user}." if can_start else ""
     texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.descriptions]
+    if forecast.stage == "rebuilt" and forecast.nodes:
+        texts.append(f"{with_verb(forecast.nodes, 'leaves', 'leave')} the ring.")
     label = f"Next, {forecast.when}" if is_first and timed else when
     has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
     label = label if has_bar else f"{when}:"

@@ -7,9 +7,11 @@ from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from cluster.values.steps import CLIENT, MessageKind, StepMessage, StepState
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.frame import Button, Frame
+from tui.draw.panel import Box, fit, paint_badge, paint_panel
 from tui.glyphs import SETS
+from tui.offers.data import suggested_key, write_offer
+from tui.offers.model import OFFER_TARGET
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.panels.wrapping import wrap
@@ -19,7 +21,7 @@ from tui.view.stepping import CHOICE_TARGET, StepModeView
 from tui.view.text_width import text_width
 
 HOW_TO_START: Final = (
-    "Press w to write a key, or type :get KEY or :probe n1 n2. "
+    "Press o for a suggested write or w for your own, or type :get KEY or :probe n1 n2. "
     "A read or a write goes through the selected node, if it is running."
 )
 _PURPOSES: Final[dict[MessageKind, str]] = {
@@ -51,6 +53,7 @@ class _MenuRow(NamedTuple):
     role: str = ""
     suffix: str = ""
     choice: int | None = None
+    button: Button | None = None
 
 
 def _message_row(message: StepMessage, menu_index: int | None) -> _MenuRow:
@@ -68,7 +71,10 @@ def _message_and_timer_rows(steps: StepModeView) -> list[_MenuRow]:
     if not state.background:
         return rows
     heading = _MenuRow(
-        f"BACKGROUND  {counted(len(state.background), 'message')}", "muted", "g shows"
+        counted(len(state.background), "unrelated message"),
+        "muted",
+        "g shows",
+        button=Button("gossip"),
     )
     if not steps.shows_background:
         return [*rows, heading]
@@ -80,17 +86,24 @@ def _message_and_timer_rows(steps: StepModeView) -> list[_MenuRow]:
 def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     """Draw the messages in flight and the timers. The list scrolls to keep the selection in view."""
     rows, height = _message_and_timer_rows(steps), max(0, box.height - 2)
+    if not scene.takes_keys:
+        rows = [row._replace(suffix="") if row.button else row for row in rows]
     position = next((i for i, row in enumerate(rows) if row.choice == steps.selected), 0)
     first = 0 if steps.shows_background and not steps.selected else max(0, position + 1 - height)
     hidden = len(rows) - height
     legend = [[(f"{hidden} more", "notice")]] if hidden > 0 else []
-    status = format_key_label("↑↓ choose", scene) if steps.pending_items else ""
+    status = (
+        format_key_label("↑↓ choose", scene) if steps.pending_items and scene.draws_controls else ""
+    )
     area = paint_panel(
         frame, box, "In flight", status=[status], status_role="accent", legend=legend
     )
     if not steps.pending_items:
         text = HOW_TO_START if scene.takes_keys else "No message is waiting."
-        rows[:0] = [_MenuRow(line, "muted") for line in wrap(text, max(10, area.width))]
+        rows[:0] = [
+            _MenuRow(line, button=Button("menu") if scene.takes_keys else None)
+            for line in wrap(text, max(10, area.width))
+        ]
     for y, row in enumerate(rows[first : first + area.height], area.y):
         selected = row.choice == steps.selected
         bg = "selected.bg" if selected else ""
@@ -104,12 +117,28 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: B
         )
         if row.choice is not None:
             frame.add_hitbox(area.x, y, area.width, 1, f"{CHOICE_TARGET}{row.choice}")
+        elif row.button is not None:
+            frame.add_hitbox(area.x, y, area.width, 1, row.button)
+
+
+def paint_write_button(frame: Frame, scene: Scene, row: Box) -> None:
+    """Draw a button that sends the suggested write, in the middle of a row."""
+    if not scene.writable or scene.exported or scene.frozen:
+        return
+    offer = write_offer(scene, suggested_key(scene))
+    label = fit(offer.label, row.width - 2)
+    x = row.x + (row.width - text_width(label) - 2) // 2
+    end = paint_badge(frame, x, row.y, label, "accent")
+    frame.add_hitbox(x, row.y, end - x, 1, OFFER_TARGET + offer.id)
 
 
 def paint_selection_details(frame: Frame, steps: StepModeView, box: Box) -> None:
     """Draw the content of the selected message, or the effect of the selected timer."""
     choice, details = steps.selected_item, ()
-    if isinstance(choice, StepMessage):
+    if choice in steps.concealed:
+        area = paint_panel(frame, box, "Message")
+        texts = ["The lesson asks you to predict this message."]
+    elif isinstance(choice, StepMessage):
         transport = "over TCP" if choice.tcp else "over UDP"
         area = paint_panel(frame, box, "Message", subtitle=f"{choice.kind}, {transport}")
         purpose = _PURPOSES[choice.kind].format(by=choice.sender, to=choice.receiver)
@@ -169,7 +198,7 @@ def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> No
         frame,
         box,
         f"Replicas of {fit(state.key, 16)}" if state.key else "Replicas",
-        subtitle="what each node has on disk",
+        subtitle="value and version vector" if box.width >= 64 else "what each node has on disk",
         status=(f"{count} {verb} the newest value", f"{count} newest") if stored else (),
         status_role="good" if newest == len(replicas) else "warn",
     )

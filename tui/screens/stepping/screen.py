@@ -73,6 +73,10 @@ def _is_portrait(box: Box) -> bool:
 def _paint_stacked_layout(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     """Draw the sequence if it fits, and below it the choices and the replicas."""
     choices, replicas = box.split_bottom(replica_panel_height(steps.state, box))
+    if not scene.draws_controls:  # The host lists the choices.
+        paint_sequence(frame, scene, steps, choices)
+        paint_replicas(frame, scene, steps.state, replicas)
+        return
     if choices.height >= _SEQUENCE_ROWS_MIN + _CHOICE_ROWS:
         sequence, choices = choices.split_bottom(_CHOICE_ROWS)
         paint_sequence(frame, scene, steps, sequence)
@@ -87,6 +91,9 @@ def paint_compact_layout(frame: Frame, scene: Scene, box: Box) -> None:
     if (steps := scene.stepping) is not None:
         is_portrait = _is_portrait(box)
         box = _paint_last_step_text(frame, scene, box, steps.state, titled=False)
+        if not steps.state.history and not steps.pending_items:
+            paint_sequence(frame, scene, steps, box)
+            return
         if is_portrait:
             _paint_stacked_layout(frame, scene, steps, box)
             return

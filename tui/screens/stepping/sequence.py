@@ -17,9 +17,10 @@ from tui.screens.messages.sequence_diagram import (
     Lifeline,
     paint_diagram,
 )
+from tui.screens.stepping.panels import paint_write_button
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.text.quorums import quorum_rule
-from tui.view.stepping import StepModeView
+from tui.view.stepping import CHOICE_TARGET, StepModeView
 
 _NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
 """The fact of every row. A diagram reads facts only for its times, which step mode doesn't show."""
@@ -32,19 +33,26 @@ def _lifeline_id(participant: str) -> NodeId:
     return CLIENT if participant == values.CLIENT else NodeId(participant)
 
 
-def _to_sequence_row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
+def _to_sequence_row(
+    entry: StepMessage | StepNote, width: int, *, is_concealed: bool
+) -> SequenceRow:
     if isinstance(entry, StepNote):
         node = NodeId(entry.node)
         return SequenceRow(_NO_FACT, "note", node, node, (entry.text, "stored"), "good", "", ())
     fate = f" ({entry.fate})" if entry.fate in ("held", "dropped", "lost") else ""
+    brief: str = entry.kind
+    if is_concealed:
+        brief = "?"
+    elif entry.kind == "value":  # The replies to a read differ only in their values.
+        brief = dict(entry.details).get("value", brief)
     # A label of this length fits either on its arrow or on one side of it.
-    shortest = fit(entry.kind, (width - 6) // 3)
+    shortest = fit(brief, (width - 6) // 3)
     return SequenceRow(
         _NO_FACT,
         "reply" if entry.kind in RESPONSE_KINDS else "request",
         _lifeline_id(entry.sender),
         _lifeline_id(entry.receiver),
-        (entry.label + fate, entry.kind + fate, entry.kind, shortest),
+        (entry.label + fate, brief + fate, brief, shortest),
         _ROLES.get(entry.fate, "warn"),
         "",
         (),
@@ -61,7 +69,7 @@ def _choose_lifelines(
     """
     recent = (name for row in reversed(rows) for name in (row.source, row.target))
     wanted = dict.fromkeys([*filter(None, [scene.selected]), *recent, *roles])
-    if len(wanted.keys() | scene.view.nodes.keys()) <= (width - 5) // LANE_GAP_MIN + 1:
+    if not rows or len(wanted.keys() | scene.view.nodes.keys()) <= (width - 5) // LANE_GAP_MIN + 1:
         wanted |= dict.fromkeys(scene.view.nodes)
     names = list(wanted)[: max(1, (width - 5) // (LANE_GAP_MIN - 2) + 1)]
     lanes = []
@@ -74,7 +82,10 @@ def _choose_lifelines(
 
 def paint_sequence(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
-    rows = [_to_sequence_row(entry, box.width - 4) for entry in state.history]
+    rows = [
+        _to_sequence_row(entry, box.width - 4, is_concealed=entry in steps.concealed)
+        for entry in state.history
+    ]
     roles = {NodeId(name): role for name, role in state.roles.items()}
     lanes = _choose_lifelines(scene, rows, roles, box.width - 4)
     legend = [[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]]
@@ -100,5 +111,13 @@ def paint_sequence(frame: Frame, scene: Scene, steps: StepModeView, box: Box) ->
     last = len(rows) - 1
     last_hidden = last - area.height + 1 + bool(diagram.roles)
     focus = chosen if chosen is not None and chosen <= last_hidden else last
-    style = DiagramStyle(focus, chosen, ascii=scene.glyphs == "ascii", stepping=True)
+    targets = tuple(
+        f"{CHOICE_TARGET}{state.messages.index(entry)}" if entry in state.messages else ""
+        for entry in state.history
+    )
+    style = DiagramStyle(
+        focus, chosen, ascii=scene.glyphs == "ascii", stepping=True, targets=targets
+    )
     paint_diagram(frame, area, diagram, lanes, style)
+    if not rows and area.height > 2:
+        paint_write_button(frame, scene, Box(area.x, area.y + area.height // 2, area.width, 1))
