@@ -13,7 +13,13 @@ from talk.learn.app import _LESSON_KEYS, _MORE_KEYS
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.check import run_lesson
 from talk.learn.lesson import open_lessons
-from talk.learn.screen import StepDiagram, displayed_diagram, paint_lesson, paint_lesson_footer
+from talk.learn.screen import (
+    StepDiagram,
+    conceal_predictions,
+    displayed_diagram,
+    paint_lesson,
+    paint_lesson_footer,
+)
 from talk.learn.session import LessonSession
 from talk.pictures.slide import DiagramData
 from talk.stage.measures import MEASURES
@@ -56,6 +62,7 @@ async def lesson_frame() -> Frame:
                 session.performance.view, backend.now, followed_key=key, simulated_nodes=True
             )
             picture = StepDiagram(view, session.copies, DiagramData())
+            scene = conceal_predictions(scene, session.state)
             frame, _ = paint_lesson(scene, SIZE, session.state, picture)
             paint_lesson_footer(frame, scene, (*_LESSON_KEYS, *_MORE_KEYS))
             frames.append(frame)

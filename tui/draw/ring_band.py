@@ -122,7 +122,7 @@ def _apply_texture(character: str, texture: Texture, glyphs: GlyphSet) -> str:
         return "x" if texture == "crossed" else _SWATCHES[glyphs]["broken"]
     dots = ord(character) - _BRAILLE
     if texture == "crossed":
-        return "×" if dots.bit_count() > 1 else character
+        return "×" if dots.bit_count() > 2 else character
     return chr(_BRAILLE + (dots & _ALTERNATE_DOTS or dots))
 
 
@@ -260,10 +260,16 @@ def draw_ring(
         else {}
     )
     for cell, arc in zip(cells, shown, strict=True):
-        mask = kept.get((cell.x, cell.y), 0) if is_cut else 0xFF
+        # Gaps in a pattern would look like noise.
+        mask = kept.get((cell.x, cell.y), 0) if is_cut and arc.texture == "solid" else 0xFF
         if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
             character = _apply_texture(character, arc.texture, glyphs)
-            frame.set_cell(cell.x, cell.y, character, intern_style(CellStyle(arc.role)))
+            frame.set_cell(
+                cell.x,
+                cell.y,
+                character,
+                intern_style(CellStyle(arc.role, bold=arc.texture == "crossed")),
+            )
     boxes = (
         segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()
     )

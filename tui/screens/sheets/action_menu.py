@@ -81,12 +81,14 @@ def _outside(hit: ClickRegion, box: Box) -> list[ClickRegion]:
 
 def _paint_row(frame: Frame, scene: Scene, row: Box, offer: Offer, *, is_highlighted: bool) -> None:
     glyphs = SETS[scene.glyphs]
-    bg = "selected.bg" if is_highlighted else "sheet.bg"
+    role, key_role, bg = "title", "accent", "sheet.bg"
+    if is_highlighted:
+        role, key_role, bg = "badge", "badge", "accent"
     suffix = glyphs.yes if offer.chosen else offer.key
-    frame.text(row.x, row.y, (glyphs.here if is_highlighted else "").ljust(row.width), bg=bg)
+    frame.text(row.x, row.y, (glyphs.here if is_highlighted else "").ljust(row.width), role, bg=bg)
     label = fit(offer.label, row.width - len(suffix) - 3)
-    frame.text(row.x + 1, row.y, label, "title", bg=bg, bold=is_highlighted)
-    frame.text_right(row.right - 1, row.y, suffix, "accent", bg=bg)
+    frame.text(row.x + 1, row.y, label, role, bg=bg, bold=is_highlighted)
+    frame.text_right(row.right - 1, row.y, suffix, key_role, bg=bg)
     frame.add_hitbox(row.x, row.y, row.width, 1, OFFER_TARGET + offer.id)
 
 

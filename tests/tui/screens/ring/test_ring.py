@@ -98,14 +98,17 @@ def share_of(name: str) -> float:
 def test_band_is_amber_where_a_replica_is_down() -> None:
     assert set(band_dots(panel(cluster_of(5)))) == {"band"}
     dots = band_dots(panel(cluster_of(5, "n3")))
-    assert dots["warn"] / dots.total() == pytest.approx(share_of("n3"), abs=0.04)
+    assert set(dots) == {"band", "warn"}
+    healthy = band_dots(panel(cluster_of(5)))["band"]
+    assert 1 - dots["band"] / healthy == pytest.approx(share_of("n3"), abs=0.04)
 
 
 def test_without_colour_degraded_partitions_are_half_as_thick() -> None:
     scene = cluster_of(5, "n3")
     coloured, mono = band_dots(panel(scene)), band_dots(panel(replace(scene, colour=False)))
     assert mono["band"] == coloured["band"]
-    assert mono["warn"] / coloured["warn"] == pytest.approx(0.5, abs=0.08)
+    full_thickness = band_dots(panel(cluster_of(5)))["band"] - mono["band"]
+    assert mono["warn"] / full_thickness == pytest.approx(0.5, abs=0.08)
 
 
 def test_selecting_a_node_lights_up_its_partitions() -> None:
