@@ -7,7 +7,7 @@ import re
 from typing import Final
 from zlib import crc32
 
-from tui.engines.erlang.dist.terms import Atom, Map, Pid, Term, encode_term
+from tui.engines.erlang.dist.terms import Atom, Improper, Map, Pid, Term, encode_term
 
 NAME_MAX: Final = 80
 """Maximum length of a formatted name, in characters."""
@@ -42,6 +42,8 @@ def format_literal(term: Term) -> str:
             if term and all(isinstance(code, int) and 31 < code < 127 for code in term):
                 return f"~c{_quote(''.join(chr(code) for code in term if isinstance(code, int)))}"
             return f"[{', '.join(map(format_literal, term))}]"
+        case Improper():
+            return f"[{', '.join(map(format_literal, term.items))} | {format_literal(term.tail)}]"
         case Map():
             pairs = (
                 f"{format_literal(key)} => {format_literal(value)}" for key, value in term.pairs
@@ -67,7 +69,14 @@ def _format_binary(data: bytes) -> str:
 
 
 def _quote(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False).replace("#{", "\\#{")
+    return escape_unprintable(json.dumps(text, ensure_ascii=False).replace("#{", "\\#{"))
+
+
+def escape_unprintable(text: str) -> str:
+    """Write the characters that could control a terminal as Elixir escapes."""
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() else f"\\u{{{ord(c):X}}}" for c in text)
 
 
 def format_pid(process: Pid) -> str:

@@ -18,7 +18,12 @@ from tui.engines.erlang.dist.terms import (
     Term,
 )
 from tui.engines.erlang.elixir.remote import get_map_value
-from tui.engines.erlang.elixir.syntax import NAME_MAX, format_literal, format_pid
+from tui.engines.erlang.elixir.syntax import (
+    NAME_MAX,
+    escape_unprintable,
+    format_literal,
+    format_pid,
+)
 from tui.engines.erlang.tap.prefix import ELIDED, LongBinary
 
 TEXT_MAX: Final = 240
@@ -30,8 +35,7 @@ MORE: Final = "..."
 
 def printable(text: str, max_length: int = TEXT_MAX) -> str:
     """Shorten text, and write the characters that could control a terminal as Elixir escapes."""
-    if not text.isprintable():
-        text = "".join(c if c.isprintable() else f"\\u{{{ord(c):X}}}" for c in text)
+    text = escape_unprintable(text)
     return text if len(text) <= max_length else f"{text[: max_length - 1]}…"
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.values.observed import NamedProcess
-from tui.engines.erlang.dist.terms import Atom, Map, Pid
+from tui.engines.erlang.dist.terms import Atom, Improper, Map, Pid
 from tui.engines.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeMember, HordeState
 from tui.engines.erlang.elixir.names import GLOBAL, RegistryNames
@@ -140,6 +140,17 @@ def test_processes_that_move_one_after_another_are_not_duplicates():
 )
 def test_quorum_ignores_the_first_of_an_even_number_of_members(alive, dead, expected):
     assert horde(*alive, dead=dead)["hordes"]["Carts"].has_quorum() is expected
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("\x9b2J\u202e".encode(), r'"\u{9B}2J\u{202E}"'),
+        ((Atom("a\x7f"), Improper((1,), 2)), r'{:"a\u{7F}", [1 | 2]}'),
+    ],
+)
+def test_unusual_name_is_printable_elixir(name, expected):
+    assert format_name(name) == expected
 
 
 def test_different_names_are_formatted_differently():
