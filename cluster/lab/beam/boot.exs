@@ -8,6 +8,21 @@ cookie = directory |> Path.join(".erlang.cookie") |> File.read!() |> String.to_a
 {:ok, _} = :net_kernel.start(String.to_atom(name), %{name_domain: domain})
 Node.set_cookie(cookie)
 
+# The launcher needs the client's certificate and key to connect to a node that uses TLS.
+if System.get_env("MASTERLESS_NODE") && :init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]} do
+  options =
+    if :ets.whereis(:ssl_dist_opts) == :undefined do
+      for {:ssl_dist_opt, words} <- :init.get_arguments(),
+          [~c"client_" ++ option, value] <- Enum.chunk_every(words, 2),
+          do: {List.to_atom(option), value}
+    else
+      :ets.lookup(:ssl_dist_opts, :client)[:client] || []
+    end
+
+  files = for option <- [:certfile, :keyfile], file = options[option], do: Path.expand(file)
+  File.write!(Path.join([directory, name, "tls"]), Enum.join(files, "\n"))
+end
+
 # The launcher holds standard input open, so the node exits even if the launcher is killed.
 if System.get_env("MASTERLESS_NODE") do
   spawn(fn ->

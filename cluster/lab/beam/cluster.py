@@ -234,6 +234,13 @@ class BeamLab(Lab):
         paths = {name: self.log_path(name) for name in self.ports}
         return {name: path.stat().st_size for name, path in paths.items() if path.exists()}
 
+    def tls_client_files(self) -> list[str] | None:
+        """Return the nodes' client certificate and key as far as they have them, or None without TLS."""
+        for name in self.ports:
+            with suppress(FileNotFoundError):
+                return os.fsdecode((self.root / name / "tls").read_bytes()).splitlines()
+        return None
+
     def remote_shell_path(self, name: NodeId) -> Path:
         """Return the path of a script that opens a remote `iex` shell on a node."""
         return self.root / f"iex-{name.partition('@')[0]}"

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import ssl
 from random import Random
 from secrets import randbits
 from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.tls import client_context
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.options import LOOPBACK
+from cluster.lab.lab_facts import LabError
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SystemTraits
@@ -40,6 +43,21 @@ def with_undo_fault_advice(poll: Poll, paused: set[NodeId], *, has_cut_links: bo
     return replace(poll, findings=tuple(map(advise, poll.findings)))
 
 
+def _tls_context(lab: BeamLab) -> ssl.SSLContext | None:
+    files = lab.tls_client_files()
+    if files is None:
+        return None
+    try:
+        context = client_context("", *files)
+    except (OSError, ValueError) as error:
+        message = f"Cannot use the nodes' TLS files {', '.join(files)}: {error}."
+        raise LabError(message, kind="not-started") from None
+    # The nodes are child processes on loopback, and the random cookie authenticates them.
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
 class LocalClusterAdapter(ErlangAdapter):
     """Polls the nodes of a `BeamLab` that has started, and follows the nodes that join or leave."""
 
@@ -49,7 +67,8 @@ class LocalClusterAdapter(ErlangAdapter):
         self._lab = lab
         self._hosts: dict[str, str] = {}
         cookie, rng = lab.cookie_file.read_text(), Random(randbits(64))
-        super().__init__([], lab.observer_port, cookie, rng, Transport(hosts=self._hosts))
+        transport = Transport(tls=_tls_context(lab), hosts=self._hosts)
+        super().__init__([], lab.observer_port, cookie, rng, transport)
         self.monitored_nodes = self._application.monitored_nodes
 
     async def look(self, every_us: int) -> Poll:
