@@ -104,11 +104,24 @@ defmodule Masterless.Calls do
   end
 
   # The second line of the text is the number of the workload's line that failed, if it is known.
+  # The third line is the first line without the application's values.
   defp describe(kind, reason, stacktrace) do
     lines = for {Workload, _, _, location} <- stacktrace, do: location[:line]
     banner = Exception.format_banner(kind, reason, stacktrace)
-    "failed with #{shorten(banner)}\n#{List.first(lines)}"
+    private = outline_banner(kind, Exception.normalize(kind, reason, stacktrace))
+    "failed with #{shorten(banner)}\n#{List.first(lines)}\nfailed with #{shorten(private)}"
   end
+
+  defp outline_banner(:error, %module{}), do: "** (#{inspect(module)})"
+  defp outline_banner(kind, reason), do: "** (#{kind}) #{outline(reason)}"
+
+  defp outline(term) when is_atom(term), do: inspect(term)
+  defp outline(%module{}), do: "%#{inspect(module)}{}"
+
+  defp outline(term) when tuple_size(term) > 0,
+    do: "{#{outline(elem(term, 0))}#{String.duplicate(", _", tuple_size(term) - 1)}}"
+
+  defp outline(_term), do: "_"
 
   defp line_in(stacktrace, file) do
     Enum.find_value(stacktrace, fn entry ->
@@ -117,7 +130,8 @@ defmodule Masterless.Calls do
     end)
   end
 
-  defp returned(value), do: "returned #{shorten(inspect(value, limit: 10))}"
+  defp returned(value),
+    do: "returned #{shorten(inspect(value, limit: 10))}\n\nreturned #{shorten(outline(value))}"
 
   defp shorten(text) do
     text |> String.slice(0, @text_max) |> String.split() |> Enum.join(" ")

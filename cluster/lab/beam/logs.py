@@ -26,6 +26,12 @@ _ERROR_START: Final = re.compile(
     r"\[(error|critical|alert|emergency)\] |^=(ERROR|CRASH|SUPERVISOR) REPORT=|\*\* \([\w.]+[ )]"
     r"|Application \w+ exited: (?!:?stopped)"
 )
+_WITHOUT_VALUES: Final = re.compile(
+    r"\[(error|critical|alert|emergency)\]( (GenServer|Task|Process) [\w.:#<>]+ (terminating$)?)?"
+    r"|^=[A-Z]+ REPORT=|Application \w+ exited|^ *\*\* \([A-Za-z][\w.]*\)"
+    r"|^ +(\(\w+ [\w.+-]+\) )?[\w/.-]+\.(exs?|erl):\d+(: (anonymous fn/\d+ in )?[\w.:?!]+(/\d+)?)?"
+)
+"""The parts of a logged error that name its level, its process, its exception or a stack frame."""
 
 
 def _plain_lines(output: bytes) -> list[str]:
@@ -64,6 +70,12 @@ def read_errors(path: Path, start_offset: int = 0) -> list[str]:
             errors[-1].append(line[:ERROR_LINE_CHARS_MAX])
             is_in_error = len(errors[-1]) < ERROR_LINES_MAX
     return ["\n".join(error) for error in errors]
+
+
+def outline_error(error: str) -> str:
+    """Return a logged error without its free text, which can contain the application's values."""
+    matches = map(_WITHOUT_VALUES.search, error.splitlines())
+    return "\n".join(match[0].rstrip() for match in matches if match)
 
 
 def _truncate_if_too_large(path: Path) -> None:

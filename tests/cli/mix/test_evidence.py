@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.lab.beam.logs import ERROR_LINES_MAX, read_errors, read_tail
+from cluster.lab.beam.logs import ERROR_LINES_MAX, outline_error, read_errors, read_tail
 from cluster.lab.beam.options import BeamOptions
 from masterless import main
 from tui.cli.mix.evidence import InjectedFault, repeat_command
@@ -39,6 +39,20 @@ def test_errors_before_the_fault_are_omitted_and_long_errors_are_cut(tmp_path: P
     (error,) = read_errors(log, len(earlier))
     assert error.startswith(CRASH)
     assert len(error.splitlines()) == ERROR_LINES_MAX
+
+
+def test_outline_of_an_error_has_its_exception_and_frames_but_no_values() -> None:
+    error = (
+        f"12:00:00.000 user=ada {CRASH}: Cart.add/2\n"
+        '    (shop 0.1.0) lib/cart.ex:9: Cart.handle_call({:add, "ada"}, 1, [])\n'
+        '    :erlang.binary_to_integer("ada")\nLast message: {:add, "ada"}\nState: ["ada"]'
+    )
+    assert outline_error(error).splitlines() == [
+        "[error] GenServer :cart terminating",
+        "** (KeyError)",
+        "    lib/cart.ex:7: Cart.add/2",
+        "    (shop 0.1.0) lib/cart.ex:9: Cart.handle_call",
+    ]
 
 
 def test_logs_are_read_without_terminal_escapes(tmp_path: Path) -> None:

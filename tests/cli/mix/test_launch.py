@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import subprocess
@@ -16,7 +17,9 @@ from cluster.lab.beam.logs import read_tail
 from cluster.lab.beam.options import BeamOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from tests.cli.mix.projects import write_project
+from tests.tui.engines.erlang.connecting import HAS_TLS, issue
 from tui.api.recording import Recording
+from tui.cli.mix.session import MixSession, run_alongside
 
 COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py"), "mix"]
 NO_BUSY_WAITING = {"ERL_FLAGS": "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"}
@@ -86,7 +89,7 @@ def test_node_that_starts_alone_fails_with_its_evidence(tmp_path: Path) -> None:
       if Node.list() == [], do: raise("no peers")
     end
     """
-    faults = "--inject 0 kill n2 --inject 0 start-alone n2"
+    faults = "--payloads --inject 0 kill n2 --inject 0 start-alone n2"
     evidence = failed_check(tmp_path, needs_peers, faults)["evidence"]
     assert "** (RuntimeError) no peers" in evidence["exceptions"][0]["text"]
     assert evidence["exceptions"][0]["nodes"] == ["n2@127.0.0.1"]
@@ -94,6 +97,56 @@ def test_node_that_starts_alone_fails_with_its_evidence(tmp_path: Path) -> None:
     assert evidence["repeat"].endswith(f"--nodes 2 {faults}")
     with Recording(evidence["recording"]) as recording:
         assert len(recording.status().nodes) == 2
+
+
+def test_errors_have_no_values_in_json_and_recordings(tmp_path: Path) -> None:
+    workload = tmp_path / "w.exs"
+    workload.write_text("""
+    defmodule Workload do
+      def write(id) when rem(id, 2) == 0, do: GenServer.call(:nobody, {:add, "hunter2"})
+      def write(_id), do: {:ok, spawn(fn -> raise "hunter2" end)}
+    end
+    """)
+    result = failed_check(tmp_path, "", f"--workload {workload} --strict --inject 0 slow n1 1ms")
+    assert "hunter2" not in str(result)
+    assert "** (exit) {:noproc, _}" in str(result["workload"])
+    assert "** (RuntimeError)" in str(result["evidence"]["exceptions"])
+    with Recording(result["evidence"]["recording"]) as recording:
+        facts = str(list(recording.facts()))
+    assert "write_error" in facts
+    assert "Workload.write/1" not in facts
+
+
+@pytest.mark.skipif(not HAS_TLS, reason="Debian's erlang-ssl is not installed")
+async def test_nodes_with_tls_are_polled_and_their_links_are_counted(tmp_path: Path) -> None:
+    ca, _ = issue(tmp_path, "ca")
+    cert, key = issue(tmp_path, "node", issuer="ca")
+    files = f'{{certfile, "{cert}"}}, {{keyfile, "{key}"}}, {{cacertfile, "{ca}"}}'
+    (tmp_path / "tls.conf").write_text(
+        f"[{{server, [{files}, {{verify, verify_peer}}, {{fail_if_no_peer_cert, true}}]}}, "
+        f"{{client, [{files}, {{verify, verify_none}}]}}]."
+    )
+    flags = f"-proto_dist inet_tls -ssl_dist_optfile {tmp_path}/tls.conf"
+    options = BeamOptions(write_project(tmp_path), 2, erl_flags=flags, environment=NO_BUSY_WAITING)
+    session = MixSession(options)
+    is_encrypted, is_polled = asyncio.Event(), asyncio.Event()
+
+    def observe(facts: object) -> None:
+        if "'encrypted'" in repr(facts):
+            is_encrypted.set()
+        if ":leader" in repr(facts):
+            is_polled.set()
+
+    async def wait_for_both() -> None:
+        async with asyncio.timeout(40):
+            await is_polled.wait()
+            await is_encrypted.wait()
+
+    try:
+        await session.start()
+        await run_alongside(wait_for_both(), session.stream_facts(observe))
+    finally:
+        await session.stop()
 
 
 def test_port_conflict_suggests_the_env_option(tmp_path: Path) -> None:

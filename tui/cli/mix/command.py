@@ -43,8 +43,8 @@ def add_mix_command(commands: Commands) -> None:
         help="Writes per second through each node, from 1 to 500 (default: 10)")  # fmt: skip
     add("--record", type=Path, metavar="FILE.rec", help="Also record the run to a new file")
     add("--payloads", action="store_true",
-        help="Include the values inside messages in recordings and screenshots, which "
-        "otherwise have only names, tags and sizes")  # fmt: skip
+        help="Include the values inside messages and errors in recordings, screenshots and "
+        "--json, which otherwise have only names, tags and sizes")  # fmt: skip
     add("--check", action="store_true",
         help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
     add("--inject", action="append", nargs="+", metavar=("SECOND", "FAULT"),

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from cluster.lab.beam.cluster import BeamLab
-from cluster.lab.beam.logs import read_errors
+from cluster.lab.beam.logs import outline_error, read_errors
 from cluster.values.members import NodeId
 from tui.cli.output import warn
 from tui.keys import PROGRAM
@@ -26,7 +26,7 @@ LEAD_S: Final = 5.0
 """Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
 _REPEATED_OPTIONS: Final = (
     "nodes", "names", "no_connect", "default_ticktime", "env",
-    "workload", "rate", "max_outage", "strict", "timeout",
+    "workload", "rate", "max_outage", "strict", "timeout", "payloads",
 )  # fmt: skip
 
 
@@ -55,11 +55,19 @@ class FailureEvidence(Struct, frozen=True):
     """The shell command that repeats the failing fault."""
 
 
+def hides_values(args: argparse.Namespace) -> bool:
+    """Return whether the errors in the report must omit the application's values."""
+    return args.json and not args.payloads
+
+
 def collect_evidence(
     lab: BeamLab, args: argparse.Namespace, faults: Sequence[InjectedFault], recording: Path | None
 ) -> FailureEvidence:
     """Save the evidence from a lab that hasn't been stopped. `faults` led to the failure."""
     exceptions = _distinct_exceptions(lab, faults[0].log_sizes if faults else {})
+    if hides_values(args):
+        for exception in exceptions:
+            exception.text = outline_error(exception.text)
     logs = None
     kept_recording = args.record
     try:

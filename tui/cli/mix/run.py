@@ -22,7 +22,7 @@ from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
 from tui.cli.mix.check import FaultTest, print_check_result
-from tui.cli.mix.evidence import collect_evidence, location_lines
+from tui.cli.mix.evidence import collect_evidence, hides_values, location_lines
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
 from tui.cli.mix.report import CheckResult
 from tui.cli.mix.session import MixSession, print_mix_output
@@ -49,7 +49,9 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
     )
     evidence = None
     try:
-        workload = WorkloadFile.read(args.workload) if args.workload else None
+        workload = None
+        if args.workload:
+            workload = WorkloadFile.read(args.workload, hides_values=hides_values(args))
         session = MixSession(options, workload, args.rate, payloads=args.payloads)
         steps = []
         if args.check:

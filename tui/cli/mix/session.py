@@ -8,7 +8,9 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import TypeVar
 
-from cluster.facts import Fact
+from msgspec.structs import replace
+
+from cluster.facts import Fact, Payload, WritesAudited
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.options import BeamOptions
@@ -52,6 +54,14 @@ def print_mix_output(output: bytes) -> None:
         sys.stderr.flush()
 
 
+def _without_workload_errors(payload: Payload) -> Payload:
+    """Remove the errors from an audit. The error of a failed call quotes its request."""
+    if not isinstance(payload, WritesAudited) or payload.latest is None:
+        return payload
+    nodes = tuple(replace(node, write_error="", read_error="") for node in payload.latest.nodes)
+    return replace(payload, latest=replace(payload.latest, nodes=nodes))
+
+
 class MixSession:
     def __init__(
         self,
@@ -67,9 +77,13 @@ class MixSession:
         self.tap = MessageTap(self.lab, emitter.emit, payloads=payloads)
         self._tapping: asyncio.Task[None] | None = None
         self.driver = Driver(self.lab)
+
+        def emit(payload: Payload) -> None:
+            emitter.emit(payload if payloads else _without_workload_errors(payload))
+
         self.workload: Workload | None = None
         if workload is not None:
-            self.workload = Workload(self.driver, workload, emitter.emit, rate or DEFAULT_RATE)
+            self.workload = Workload(self.driver, workload, emit, rate or DEFAULT_RATE)
         self.recorder: Recorder | None = None
         self._source: BeamSource | None = None
 

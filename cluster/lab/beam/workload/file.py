@@ -26,11 +26,13 @@ class WorkloadError(LabError):
 class WorkloadFile(Struct, frozen=True):
     path: Path
     source: str
+    hides_values: bool = False
+    """Whether failures are described by their tags only, as in "returned {:error, _}"."""
 
     @classmethod
-    def read(cls, path: Path) -> WorkloadFile:
+    def read(cls, path: Path, *, hides_values: bool = False) -> WorkloadFile:
         try:
-            return cls(path, decode_text(read_file(path, BYTES_MAX)))
+            return cls(path, decode_text(read_file(path, BYTES_MAX)), hides_values)
         except OSError as error:
             reason = error.strerror or str(error)
         except ValueError:
@@ -49,6 +51,14 @@ class WorkloadFile(Struct, frozen=True):
 
     def describe_failure(self, function: str, reply: Reply) -> str:
         """Describe a failed call, as in "w.exs:3: Workload.read/1 returned nil"."""
-        problem, _, line = reply.text.partition("\n")
+        problem, line = self.problem_and_line(reply)
         location = f"{self.path}:{line}" if line.isdecimal() else self.locate(function)
         return f"{location}: Workload.{function}/1 {problem}"
+
+    def problem_and_line(self, reply: Reply) -> tuple[str, str]:
+        """Return what went wrong in a call, and the number of its line if that is known."""
+        problem, _, details = reply.text.partition("\n")
+        line, _, outline = details.partition("\n")
+        if self.hides_values and outline:
+            return outline, line
+        return problem, line

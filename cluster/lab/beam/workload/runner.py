@@ -76,7 +76,8 @@ class Workload:
         if reply.status == "error":
             raise WorkloadError(reply.text)
         if reply.status != "ok":
-            raise WorkloadError(f"{self.file.path}: loading the file {reply.text.strip()}")
+            problem, _ = self.file.problem_and_line(reply)
+            raise WorkloadError(f"{self.file.path}: loading the file {problem}")
         functions = reply.text.split()
         self.reads_back = any(function.startswith("read/") for function in functions)
         for name in ("write", "read") if self.reads_back else ("write",):
