@@ -6,6 +6,8 @@ A link is a URL whose fragment is a query string, so a web server never receives
 
 It has the fields of `Setup` that differ from `DEFAULT_SETUP`, and one `do` for each action of the
 user. A link is untrusted input. It is only ever converted to those typed values, within limits.
+
+A generated link begins with `len`, the length of its other parts, because mail programs cut long links.
 """
 
 from __future__ import annotations
@@ -57,6 +59,8 @@ RANGES: Final = {
 }
 """The allowed values of each number in a setup."""
 MAY_DIFFER: Final = "This link comes from another version of the simulator, so the run may differ."
+_PUNCTUATION: Final = ".,;:!?)]}>'\"`”’»…。 \r\n"
+"""Characters of the surrounding sentence that can end up at the end of a link."""
 _NOT_SIMULATED: Final = ("compat", "compiled", "experiments", "lab", "runtime")
 """The packages of `cluster` that can't affect a simulation."""
 
@@ -76,6 +80,12 @@ class ReplayLink(Struct, frozen=True):
     tab: str = ""
     lesson: int = 0
     """The number of a lesson to open instead of the cluster, or 0."""
+
+    @property
+    def followed_key(self) -> str:
+        """The key of the last read or write, or an empty string."""
+        keys = [action.key for _, action in self.actions if isinstance(action, ManualRequest)]
+        return keys[-1].decode() if keys else ""
 
 
 def simulator_fingerprint() -> str:
@@ -103,6 +113,7 @@ def format_link(link: ReplayLink) -> str:
         parts.append(("at", _format_time(link.shown_from)))
     optional = {"tab": link.tab, "lesson": link.lesson, "sim": link.fingerprint}
     text = urlencode([*parts, *(part for part in optional.items() if part[1])], safe=",")
+    text = f"len={len(text)}&{text}"
     parse_link(f"#{text}")
     return text
 
@@ -116,7 +127,7 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
         raise ReplayLinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
     if "#" not in text:
         raise ReplayLinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
-    parts = parse_qsl(text.partition("#")[2], keep_blank_values=True)
+    parts = _split_fragment(text.partition("#")[2])
     # The dashboard's prompt has the same rule, because it could not show such a key.
     if not all((name + value).isprintable() for name, value in parts):
         raise ReplayLinkError("a link cannot contain control characters or invisible characters")
@@ -145,6 +156,40 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
                 raise ReplayLinkError(f"there is no node {action.node!r}")
         _check_listed_sides(actions, setup.nodes)
     return ReplayLink(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
+
+
+def _split_fragment(fragment: str) -> list[tuple[str, str]]:
+    """Return the parts of a complete link, without what a mail program or a sentence has added."""
+    fragment = re.sub(r"&(amp;|amp%3[Bb]|#0*38;)+", "&", fragment)
+    parts = parse_qsl(fragment.rstrip(), keep_blank_values=True)
+    if parts:
+        name, value = parts[-1]
+        if not (name == "do" and _ends_with_user_text(value)):
+            parts[-1] = name, value.rstrip(_PUNCTUATION)
+    if parts and parts[0][0] == "len":
+        _, length = parts.pop(0)
+        _check_length(length, parts)
+    return parts
+
+
+def _ends_with_user_text(timed_action: str) -> bool:
+    """Return whether an action ends with a key or a value, whose punctuation must be kept."""
+    try:
+        ((_, action),) = _parse_timed_actions([timed_action])
+    except ReplayLinkError:
+        return False
+    return isinstance(action, ManualRequest | StepCommand)
+
+
+def _check_length(declared: str, parts: list[tuple[str, str]]) -> None:
+    """Raise `ReplayLinkError` if the parts are shorter than declared. They are encoded again, because
+    other programs can change a link's percent-encoding.
+    """
+    length = len(urlencode(parts, safe=",", errors="replace"))
+    if not re.fullmatch(r"[0-9]{1,6}", declared) or length < int(declared):
+        raise ReplayLinkError(
+            "the end of the link is missing (copy the whole link, or remove `len` if you edited it)"
+        )
 
 
 def _check_listed_sides(actions: tuple[tuple[int, UserAction], ...], node_count: int) -> None:

@@ -70,6 +70,35 @@ def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> N
     assert parse_link(f"#{format_link(link)}") == link
 
 
+SHARED = parse_link("#seed=7&do=8+partition+n1,n2&do=9+put+n1+th%C3%A9+hot!&at=20&sim=0b0594a5")
+
+
+def test_every_cut_of_a_shared_link_is_rejected() -> None:
+    text = format_link(SHARED)
+    for length in range(1, len(text)):
+        with pytest.raises(ReplayLinkError):
+            parse_link(f"#{text[:length]}")
+
+
+@pytest.mark.parametrize("suffix", [".", ",", ").", "%3E", "%22", "!", "”", "\r\n"])
+def test_punctuation_after_a_link_is_ignored(suffix: str) -> None:
+    endings = ("lesson=3", "seed=2", "tab=ring", "do=8+kill+n3", "do=8+step", "do=8+get+n1+k+r=1")
+    for text in (format_link(SHARED), *endings):
+        assert parse_link(f"#{text}{suffix}") == parse_link(f"#{text}")
+
+
+def test_punctuation_in_a_final_value_is_kept() -> None:
+    ((_, put),) = parse_link("#do=9+put+n1+k+hot!").actions
+    assert put == ManualRequest(-1, "put", NodeId("n1"), b"k", b"hot!")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("&", "&amp;"), ("&", "&amp;amp;"), (",", "%2C"), ("%C3%A9", "é")]
+)
+def test_a_link_that_another_program_encoded_again_opens(old: str, new: str) -> None:
+    assert parse_link(f"#{format_link(SHARED).replace(old, new)}") == SHARED
+
+
 def test_a_shared_run_gives_the_same_facts() -> None:
     first = WatchSession()
     first.handle_command(QUIET)
@@ -111,7 +140,7 @@ def test_an_impossible_action_is_reported_and_skipped() -> None:
 @pytest.mark.parametrize("subject", ["", ">", "n1,n2", "n1,>"])
 @pytest.mark.parametrize("verb", ["partition", "wipe", "isolate", "kill"])
 def test_a_malformed_fault_neither_crashes_nor_invents_a_node(verb: str, subject: str) -> None:
-    link = f"#nodes=3&rooms=0&do=0+{verb}+{subject}"
+    link = f"#nodes=3&rooms=0&do=0+{verb}+{subject}&at=5"
     if not subject or ("," in subject and verb != "partition"):
         with pytest.raises(ReplayLinkError):
             parse_link(link)
