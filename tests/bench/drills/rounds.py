@@ -156,13 +156,21 @@ class Round:
         damage = Damage(round(self._writer.longest_gap_s(killed_at), 1))
         self._summary["gap_s"] = damage.longest_gap_s
         if not client.failing:
-            # The prediction isn't responsible for writes that an earlier fault destroyed.
-            lost = self._writer.lost() - replicas.destroyed()
-            if (window_s := self.system.replication_window_s) is not None:
-                lost = {w for w in lost if w.acknowledged_at < prediction.began_at - window_s}
-            damage = damage._replace(lost=len(lost))
-            self._summary["lost"] = damage.lost
+            try:
+                damage = damage._replace(lost=self._count_lost(prediction, replicas))
+                self._summary["lost"] = damage.lost
+            except RigError as error:
+                damage = damage._replace(read_error=str(error))
+                self._summary["read_error"] = damage.read_error
         self.violations += judge_prediction(prediction, client, damage, had_faults=had_faults)
+
+    def _count_lost(self, prediction: Report, before_kill: Replicas) -> int:
+        # The prediction isn't responsible for writes that an earlier fault destroyed.
+        lost = self._writer.lost() - before_kill.destroyed()
+        window_s = self.system.replication_window_s
+        if window_s is None:
+            return len(lost)
+        return sum(write.acknowledged_at < prediction.began_at - window_s for write in lost)
 
     def _judge_replicas(self, reports: Sequence[Report]) -> Replicas:
         """Read the replicas, and compare them with the verdicts that `status` has just given."""

@@ -72,6 +72,8 @@ class Damage(NamedTuple):
     longest_gap_s: float = 0.0
     lost: int = 0
     """Number of lost writes that were acknowledged before the replication window."""
+    read_error: str = ""
+    """The error, if no node could read the writes back."""
 
 
 class Violation(NamedTuple):
@@ -128,6 +130,7 @@ def judge_prediction(
     if prediction.exit_status == 3 and client.failing:
         return
     result = prediction.document.get("without")
+    have_failed = bool(client.failing or damage.read_error)
     if result is None or prediction.exit_status != (0 if result["outcome"] == "safe" else 1):
         detail = f"exit status {prediction.exit_status}: {prediction.verdict}"
         yield Violation("wrong-prediction", detail)
@@ -135,10 +138,10 @@ def judge_prediction(
         if not had_faults:
             yield Violation("wrong-prediction", f"no prediction: {result['unverified']}")
     elif any(each["kind"] != "operation" for each in result["failures"]):
-        if not (client.failing or damage.lost or damage.longest_gap_s > FAILOVER_LIMIT_S):
+        if not (have_failed or damage.lost or damage.longest_gap_s > FAILOVER_LIMIT_S):
             yield Violation("wrong-prediction", f"nothing failed, but the prediction was {result}")
     else:
-        if client.failing:
+        if have_failed:
             yield Violation("wrong-prediction", f"requests failed, but the prediction was {result}")
         if damage.longest_gap_s > FAILOVER_LIMIT_S:
             yield Violation("long-failover", f"writes failed for {damage.longest_gap_s:.0f} s")

@@ -85,6 +85,7 @@ def test_prediction(outcome: str, client: Experience, had_faults: bool, is_right
         ("safe", Damage(longest_gap_s=5), []),
         ("safe", Damage(longest_gap_s=20), ["long-failover"]),
         ("safe", Damage(lost=1), ["lost-writes"]),
+        ("safe", Damage(read_error="timed out"), ["wrong-prediction"]),
         ("fails", Damage(lost=1), []),
     ],
 )
