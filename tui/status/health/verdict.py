@@ -9,7 +9,7 @@ dashboard's form.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
@@ -24,7 +24,11 @@ from tui.status.health.statements import (
 )
 from tui.status.state.assessment import assess
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
+from tui.status.text.finding_text import (
+    fitted_text_and_is_complete,
+    uncapitalize,
+    without_repeated_addresses,
+)
 from tui.view.format import NAME, FindingSpan, StatusLine, duration, joined, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -116,7 +120,7 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
         if _belongs_in_full_verdict(report, entry) and not _is_said(entry, wide + rest):
             rest.append(layout.sentence(entry, _WIDE))
     if assess(view, now).is_external:
-        sentences = _without_repeated_lists(wide + rest)
+        sentences = _without_repeated_lists(wide + rest, view.nodes)
         wide, rest = sentences[: len(wide)], sentences[len(wide) :]
     return StatusLine(
         text=_WIDE.join(wide),
@@ -128,7 +132,7 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     )
 
 
-def _without_repeated_lists(sentences: list[_Sentence]) -> list[_Sentence]:
+def _without_repeated_lists(sentences: list[_Sentence], members: Container[str]) -> list[_Sentence]:
     """Refer to the latest list of nodes instead of repeating it, because names can be addresses."""
     result: list[_Sentence] = []
     latest: set[NodeId] = set()
@@ -141,7 +145,7 @@ def _without_repeated_lists(sentences: list[_Sentence]) -> list[_Sentence]:
             text = text.replace(names, f"{those} {len(nodes)} nodes", 1)
         if nodes:
             latest = set(nodes) if is_listed else set()
-        result.append(sentence._replace(text=text))
+        result.append(sentence._replace(text=without_repeated_addresses(text, members)))
     return result
 
 
