@@ -77,6 +77,8 @@ class ObservedCluster:
             client_only_subcodes=("client-port-closed",), recovering_subcodes=("catching-up",),
         )  # fmt: skip
         self.at, self.view, self.facts = START, ClusterView(), list[Fact]()
+        self.interval_us = STEP_US
+        """The polling interval that the polls report."""
         self._differ = PollDiffer(1)
 
     def _row(self, name: NodeId) -> PolledNode:
@@ -111,11 +113,11 @@ class ObservedCluster:
                 name: self._row(name) for name in self.names if name not in self.down | self.slow
             }
             silent = dict.fromkeys(self.down, "connection refused")
-            telling = EngineInfo("Sample", STEP_US, suspects=False, traits=self.traits)
+            telling = EngineInfo("Sample", self.interval_us, suspects=False, traits=self.traits)
             facts += self._differ.diff(
                 Poll(
                     self.at,
-                    STEP_US,
+                    self.interval_us,
                     rows,
                     silent,
                     telling,

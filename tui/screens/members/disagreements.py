@@ -8,7 +8,7 @@ from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
-from tui.status.state.system import engine_info
+from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration, latency
 from tui.view.model import Disagreement
 from tui.view.text_width import text_width
@@ -29,7 +29,7 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(inner.x, inner.y, "No views have differed yet.", "faint")
     shown = [_relabel_if_netsplit(scene, period) for period in periods[-inner.height :]]
     lengths = [(period.ended or scene.now) - period.began for period in shown]
-    times = [_duration_text(scene, us) for us in lengths]
+    times = [_duration_text(scene, period) for period in shown]
     text_x, text_right = inner.x + 9, inner.right - max(map(len, times), default=0) - 1
     text_columns = min(
         max((text_width(period.text) for period in shown), default=0), text_right - text_x
@@ -60,10 +60,12 @@ def _relabel_if_netsplit(scene: Scene, period: Disagreement) -> Disagreement:
     return replace(period, text="network split") if period.cut_off and in_split else period
 
 
-def _duration_text(scene: Scene, us: int) -> str:
-    engine = engine_info(scene.view)
-    if engine is not None and us < engine.every_us:
-        return f"< {duration(engine.every_us)}"
+def _duration_text(scene: Scene, period: Disagreement) -> str:
+    end = period.ended or scene.now
+    us = end - period.began
+    interval_us = poll_interval_us(scene.view, end)
+    if interval_us and us < interval_us:
+        return f"< {duration(interval_us)}"
     return latency(us) if us < 1_000_000 else duration(us, use_minutes=False)
 
 

@@ -21,7 +21,12 @@ from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
 from tui.status.state.agreement import MemberViews, member_agreement, suspected_by_majority
-from tui.status.state.system import engine_info, has_suspect_state, never_responded
+from tui.status.state.system import (
+    engine_info,
+    has_suspect_state,
+    never_responded,
+    poll_interval_us,
+)
 from tui.status.text.event_log import member_status_text
 from tui.view.format import counted, duration, join_spaced, latency
 from tui.view.memo import IdentityCache
@@ -111,11 +116,6 @@ def _membership_change_of(
     return MembershipChange(node_id, dict(holders), unaware)
 
 
-def _poll_interval_us(scene: Scene) -> int:
-    engine = engine_info(scene.view)
-    return engine.every_us if engine is not None else 0
-
-
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the path along which gossip spread the latest membership change."""
     change, gossips = latest_membership_change(scene), has_suspect_state(scene.view)
@@ -173,7 +173,7 @@ def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool
 def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
     count = len(change.holders)
     took_us = max(belief.since for belief in change.holders.values()) - change.earliest_report.since
-    interval_us = _poll_interval_us(scene)
+    interval_us = poll_interval_us(scene.view, change.earliest_report.since)
     took = f"< {duration(interval_us)}" if took_us < interval_us else latency(took_us)
     total = count + len(change.unaware)
     reached = f"{count} of {total}" if change.unaware else f"{count} in {took}"
@@ -219,7 +219,7 @@ def _paint_tree_row(
     the tree's connecting lines.
     """
     delay = row.belief.since - start_us
-    if max(0, delay) >= _poll_interval_us(scene):
+    if max(0, delay) >= poll_interval_us(scene.view, start_us):
         frame.text_right(box.x + _TIME_WIDTH, box.y, f"+{latency(delay)}", "muted")
     x = box.x + _TIME_WIDTH + 1
     room = box.right - x - text_width(label) - 2

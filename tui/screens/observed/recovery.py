@@ -16,7 +16,7 @@ from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import stage_progress_text
-from tui.status.state.system import engine_info
+from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration
 
 ROLES: Final[dict[StageState, str]] = {
@@ -72,9 +72,10 @@ def format_stage_duration(scene: Scene, stage: RecoveryStage) -> str:
     """Format how long a stage has taken, or return an empty string if it hasn't started."""
     if stage.state not in ("running", "done"):
         return ""
-    engine, length = engine_info(scene.view), (stage.ended_at or scene.now) - stage.started_at
-    if engine is not None and stage.ended_at and not length:
-        return f"< {duration(engine.every_us)}"
+    length = (stage.ended_at or scene.now) - stage.started_at
+    interval_us = poll_interval_us(scene.view, stage.ended_at)
+    if interval_us and stage.ended_at and not length:
+        return f"< {duration(interval_us)}"
     return duration(length)
 
 

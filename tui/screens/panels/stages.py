@@ -31,7 +31,7 @@ from tui.status.health.incidents import down_since_first_poll, reopen_if_diverge
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
-from tui.status.state.system import engine_info, has_suspect_state, traits_of
+from tui.status.state.system import engine_info, has_suspect_state, poll_interval_us, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import counted, duration, joined
 from tui.view.memo import IdentityCache
@@ -425,9 +425,9 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     if is_end_time_unknown(stage):
         return ""
     length = (stage.ended or scene.now) - stage.began
-    engine = engine_info(scene.view)
-    if engine is not None and stage.ended and length < engine.every_us:
-        return f"< {duration(engine.every_us)}"
+    interval_us = poll_interval_us(scene.view, stage.ended)
+    if interval_us and stage.ended and length < interval_us:
+        return f"< {duration(interval_us)}"
     return duration(length, use_minutes=False)
 
 

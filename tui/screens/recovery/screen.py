@@ -43,7 +43,7 @@ from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and
 from tui.status.details.stage_durations import earlier_incidents_with_same_fault
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.system import engine_info
+from tui.status.state.system import poll_interval_us
 from tui.status.text.incident_summary import headline, missing_data_text
 from tui.view.format import counted, duration
 from tui.view.text_width import text_width
@@ -202,8 +202,9 @@ def _paint_chart_panel(
         subtitle = "on one time axis"
         if runs := earlier_incidents_with_same_fault(scene.view.incidents, incident):
             legend.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
-    if (engine := engine_info(scene.view)) is not None:
-        legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
+    ends = [stage.ended for stage in stages if stage.ended] or [scene.now]
+    if interval_us := max(poll_interval_us(scene.view, end) for end in ends):
+        legend.insert(0, f"Times are accurate to the poll interval of {duration(interval_us)}")
     else:
         legend.append("bound: the longest time that the settings allow")
     recovery = find_recovery(scene, incident, recent_only=False)

@@ -44,6 +44,15 @@ def engine_info(view: ClusterView) -> EngineInfo | None:
     return external_system_info_of(view.nodes)
 
 
+def poll_interval_us(view: ClusterView, at: int) -> int:
+    """Return the polling interval that applied at a time, or 0 for a masterless cluster."""
+    for replaced_at, interval_us in view.observed.earlier_poll_intervals:
+        if at < replaced_at:
+            return interval_us
+    engine = engine_info(view)
+    return engine.every_us if engine is not None else 0
+
+
 def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
     for node in nodes.values():

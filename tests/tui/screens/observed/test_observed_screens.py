@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from msgspec.structs import replace
@@ -33,6 +34,7 @@ from tui.names import ScreenName
 from tui.screens.observed.picture import PARTS, worst_health_per_arc
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.cluster_state import cluster_state
+from tui.status.health.verdict import verdict
 from tui.status.state.observed import ring_availability
 from tui.status.state.placement import Health
 from tui.view.format import abbreviate_names
@@ -252,3 +254,30 @@ def test_rates_expire_when_no_node_responds() -> None:
     cluster.poll()
     assert cluster.view.observed.rings
     assert not cluster.view.observed.links
+
+
+@pytest.mark.parametrize("screen", ["recovery", "matrix"])
+def test_finished_durations_stay_when_polling_slows(screen: ScreenName) -> None:
+    cluster = failing()
+    bound = re.compile(r"< [\d.]+ s")
+    before = bound.findall(text(cluster, screen, (200, 55)))
+    assert before
+    cluster.interval_us *= 4
+    cluster.poll(2)
+    assert bound.findall(text(cluster, screen, (200, 55))) == before
+
+
+@pytest.mark.parametrize(
+    ("cause", "step"),
+    [("are down", "start those 2 nodes"), ("lost to c@h", "start a@h and b@h")],
+)
+def test_verdict_repeats_addresses_only_to_avoid_ambiguity(cause: str, step: str) -> None:
+    cluster = healthy(tuple(NodeId(f"{name}@h") for name in "abcd"))
+    finding = Finding(
+        code="queries-refused",
+        impact="Writes fail",
+        cause=f"a@h and b@h {cause}",
+        next_step="start a@h and b@h",
+    )
+    view = replace(cluster.view, troubles=(finding,))
+    assert f"{finding.cause}; {step}." in verdict(view, cluster.at).full_text
