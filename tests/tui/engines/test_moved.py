@@ -55,3 +55,19 @@ def test_replica_with_more_keys_is_copied_before_the_nodes_meet(master_keys, is_
     endpoint.id, endpoint.reply = NODE_ID, servers[0]
     (finding,) = explain_moved_nodes((ISOLATED,), {"r1": endpoint}, servers)
     assert (servers[1].address in finding.first_step) == is_protected
+
+
+@pytest.mark.parametrize(
+    ("polled_at", "has_moved"), [("10.0.0.9:6379", True), ("10.0.0.1:6379", False)]
+)
+def test_only_readable_node_is_compared_with_its_own_stored_address(polled_at, has_moved) -> None:
+    lines = parse_cluster_nodes(
+        f"{NODE_ID} 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-99\n"
+        f"{'b' * 40} 10.0.0.2:6379@16379 slave,fail? {NODE_ID} 0 0 1 connected\n"
+    )
+    server = SimpleNamespace(id=NODE_ID, lines=lines, own_entry=lines[0], info={})
+    endpoint = Endpoint([polled_at], print, is_seed=True)
+    endpoint.id, endpoint.reply = NODE_ID, server
+    (finding,) = explain_moved_nodes((ISOLATED,), {"r1": endpoint}, [server])
+    assert (polled_at in finding.cause) == has_moved
+    assert "MEET" not in finding.next_step, "the unread replica might have the only data"

@@ -36,7 +36,11 @@ def explain_moved_nodes(
     host, _, port = moved[0].responds_at.rpartition(":")
     meet = f"run CLUSTER MEET {host.strip('[]')} {port} on the other nodes"
     step, first_step, short_step = meet, meet, "run CLUSTER MEET"
-    if fuller := _replicas_with_more_keys(servers):
+    if _is_only_readable_node(servers):
+        # CLUSTER MEET might delete the keys of a replica that hasn't been read.
+        step = first_step = "run status with the current address of every node"
+        short_step = "list every node's address"
+    elif fuller := _replicas_with_more_keys(servers):
         first_step = short_step = f"copy the files of {joined(fuller, len(fuller))} first"
         step = f"{first_step}, because a sync deletes the keys that a master lacks, and then {meet}"
     explained = replace(
@@ -48,6 +52,10 @@ def explain_moved_nodes(
         short_step=short_step,
     )
     return tuple(explained if each is alarm else each for each in findings)
+
+
+def _is_only_readable_node(servers: Sequence[RedisServer]) -> bool:
+    return len(servers) == 1 and len(servers[0].lines) > 1
 
 
 def _replicas_with_more_keys(servers: Sequence[RedisServer]) -> list[NodeId]:
@@ -63,6 +71,9 @@ def _find_moved_nodes(
 ) -> list[MovedMember]:
     lines = (line for server in servers for line in server.lines)
     lost = {line.id: line for line in lines if line.state is not MemberState.ALIVE}
+    if _is_only_readable_node(servers):
+        # A node keeps its stored address until a peer contacts it, so its peers have that one too.
+        lost[servers[0].id] = servers[0].own_entry
     moved: list[MovedMember] = []
     for name, endpoint in endpoints.items():
         line = lost.get(endpoint.id)
