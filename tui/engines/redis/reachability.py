@@ -110,6 +110,8 @@ class ReachabilityChecker:
                 continue
             if is_login_rejection(error):
                 findings.append(_login_rejected_finding(name, endpoint.address, error))
+            # One late reply doesn't prove that a node hangs, because either host might be busy.
+            pending |= outage_of(endpoint) == "hung"
             is_reached = outage_of(endpoint) == "drops" and not is_translated
             if endpoint.listed or endpoint.connected or is_reached:
                 continue
