@@ -363,7 +363,12 @@ def _subtitle_html(text: str) -> str:
 def _figure_html(shot: Screenshot) -> str:
     kind = ' class="film"' if len(shot.frames) > 1 else ""
     caption = f"<figcaption>{escape(shot.caption)}</figcaption>" if shot.caption else ""
-    return f'<figure{kind}><div class="scroll">{"".join(shot.frames)}</div>{caption}</figure>\n'
+    label = escape(shot.caption or "Diagram")
+    images = "".join(
+        frame.replace("<svg ", f'<svg aria-label="{label}" ', 1) for frame in shot.frames
+    )
+    region = f'<div class="scroll" tabindex="0">{images}</div>'
+    return f"<figure{kind}>{region}{caption}</figure>\n"
 
 
 def _claims_html(report: SlideReport) -> str:

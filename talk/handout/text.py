@@ -197,7 +197,7 @@ def table_html(head: str, rows: Iterable[str], css_class: str = "") -> str:
     """Wrap rows of HTML in a table that scrolls sideways if it's wider than the page."""
     classes = f"scroll {css_class}".strip()
     table = f"<table><thead>{head}</thead><tbody>{''.join(rows)}</tbody></table>"
-    return f'<div class="{classes}">{table}</div>\n'
+    return f'<div class="{classes}" tabindex="0">{table}</div>\n'
 
 
 def _code_html(block: Block) -> str:
@@ -212,7 +212,7 @@ def _code_html(block: Block) -> str:
         html = "".join(_token_html(text, role) for text, role in spans)
         lines.append(f'<span class="line{" marked" * (number in marked)}">{html}\n</span>')
     css_class = ' class="numbered"' if block.line_numbers else ""
-    return f"<pre{css_class}><code>{''.join(lines)}</code></pre>\n"
+    return f'<pre{css_class} tabindex="0"><code>{"".join(lines)}</code></pre>\n'
 
 
 def _token_html(text: str, syntax_role: str) -> str:

@@ -58,6 +58,18 @@ class Page:
         """The columns and rows of the terminal."""
         self.replies: dict[int, asyncio.Queue[PageMessage]] = {}
         """The unread messages of each running `WebWorker`."""
+        self.fragment: str | None = None
+        """The fragment that was last put in the address bar, or None if the browser has changed it."""
+        self.narrated: set[str] = set()
+        """The kinds of faults that need no more explanation during this visit."""
+
+    def show_fragment(self, fragment: str) -> None:
+        """Add an entry to the browser's history. If the browser has just navigated, correct its
+        entry instead, so that Back can leave it.
+        """
+        if fragment != self.fragment:
+            self.send("location", text=fragment, is_new=self.fragment is not None)
+            self.fragment = fragment
 
     def send(self, kind: str, **fields: object) -> None:
         self._post(msgspec.json.encode({"type": kind, **fields}).decode())

@@ -25,7 +25,7 @@ from talk.deck.model import DeckError
 from talk.learn.cli import SEED, check_lessons, record_lessons_as_html
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, BroadcastTraces
-from talk.site.manual import build_manual, with_site_links
+from talk.site.manual import MANUAL_SCRIPT, build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
 from talk.site.page_app import UNSUPPORTED
 from talk.site.runtime import pack_runtime
@@ -55,7 +55,7 @@ VENDORED: Final = {
     "dejavu-fonts-ttf": ("ttf/DejaVuSansMono.ttf", "ttf/DejaVuSansMono-Bold.ttf"),
 }
 """The files of each npm package that the site serves unchanged."""
-PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (64, 52)}
+PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (58, 33)}
 """The pictures that the page shows while it loads, with their columns and rows."""
 
 
@@ -117,7 +117,9 @@ def live_page_files(
         "lock": json.loads(by_name["pyodide"]["pyodide-lock.json"]) | {"packages": {}},
     }
     assets = {f"{name}.bin": data for name, data in runtime.items()} | _render_loading_screenshots()
-    assets |= {path.name: path.read_bytes() for path in sorted(PAGE.iterdir())}
+    assets |= {
+        path.name: path.read_bytes() for path in sorted(PAGE.iterdir()) if path != MANUAL_SCRIPT
+    }
     assets |= {Path(p).name: by_name[name][p] for name, paths in VENDORED.items() for p in paths}
     # Not every web server knows the media type of .mjs files.
     assets = {name.replace(".mjs", ".js"): data for name, data in assets.items()}

@@ -27,6 +27,7 @@ from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.manual_pages import ROOT, manual_directory, parse_index
 
 HANDOUT: Final = "handout.html"
+MANUAL_SCRIPT: Final = Path(__file__).with_name("page") / "manual.js"
 IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experiments.md"}
 """Pages outside docs/ that the manual links to, each with its path in the site."""
 SCENARIO: Final = re.compile(r"^\./demo\.sh sim '(#[^']+)'\n```$", re.MULTILINE)
@@ -42,6 +43,7 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 extra: {generator: false, homepage: ../index.html}
+extra_javascript: [manual.js]
 validation: {invalid_links: true, invalid_link_anchors: true}
 markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences, toc: {permalink: true}]
 """
@@ -94,6 +96,7 @@ def _copy_pages(docs: Path) -> None:
     source = manual_directory()
     files = {path.relative_to(source).as_posix(): path for path in source.rglob("*.*")}
     files |= {name: ROOT / path.removeprefix("../") for path, name in IMPORTED_PAGES.items()}
+    files[MANUAL_SCRIPT.name] = MANUAL_SCRIPT
     for name, path in files.items():
         target = docs / name
         target.parent.mkdir(parents=True, exist_ok=True)

@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from talk.site.bridge import Page, PageDriver
+from talk.site.content import PageStatus, button_groups
 from tui.dashboard.app import MasterlessApp
 from tui.draw.frame import Frame
 from tui.keys import PROGRAM
 from tui.names import Action
+from tui.offers.model import Offer
 from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
-from tui.status.health.verdict import verdict
-
-if TYPE_CHECKING:
-    from talk.learn.menu import LessonMenu
+from tui.status.health.verdict import brief_verdict
 
 NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "save": f"Saving a recording needs the terminal version ({PROGRAM} sim). Use Share here.",
@@ -28,45 +26,23 @@ NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "quit": "To quit, close this tab. Shift+Tab moves the focus out of the dashboard.",
 }
 UNSUPPORTED: Final = frozenset(NEEDS_A_TERMINAL)
-
-
-class PageStatus(Struct, frozen=True):
-    """The state that the page shows outside the terminal, mostly for screen readers."""
-
-    mode: str = "cluster"
-    """The running app, "cluster" or "tutorial"."""
-    in_list: bool = False
-    """Whether the list of lessons is open."""
-    live: bool = False
-    """Whether the frame shows the present of a cluster, or the tutorial."""
-    verdict: str = ""
-    notice: str = ""
-    lesson: int = 0
-    paragraphs: tuple[str, ...] = ()
-    """The text of the lesson's page, or the highlighted entry of a list."""
-    prompt: tuple[str, str] = ("", "")
-    """The key that continues the lesson, and what it does."""
-    button: str = ""
-    """What the page's button for that key does. It is empty if the button is disabled."""
-
-
-def status_with_lesson_menu(status: PageStatus, menu: LessonMenu) -> PageStatus:
-    """Return `status` with the text and the button for the highlighted lesson."""
-    lesson, label = menu.lesson, "Open this lesson."
-    texts = (
-        f"{lesson.label} of {len(menu.lessons)}: {lesson.title}",
-        "Completed. " * (lesson.progress_id in menu.completed.names)
-        + "The up and down arrows choose a lesson.",
-    )
-    return replace(status, in_list=True, paragraphs=texts, prompt=("enter", label), button=label)
+LESSON_LIST: Final = "lessons"
+"""The fragment of the list of lessons."""
+VERDICT_CHARACTERS: Final = 120
+"""Length of a verdict that fits in three lines on a phone."""
 
 
 class PageApp(MasterlessApp):
     """A dashboard that draws into the page, and reports its state to the page after each frame."""
 
+    is_replaced = False
+    """Whether the browser has navigated to something that another app must show."""
+
     def attach(self, page: Page) -> None:
         """Connect the app to the page, before it runs."""
         self.page, self._status = page, PageStatus()
+        self._regions: tuple[list[tuple[int, int, int, int]], bool] = ([], False)
+        self.draws_controls = False
         driver: Any = partial(PageDriver, page)
         self.driver_class = driver
 
@@ -87,19 +63,62 @@ class PageApp(MasterlessApp):
     def copy_to_clipboard(self, text: str) -> None:
         self.page.send("copy", text=text)
 
+    def tick(self) -> None:
+        if self.is_replaced:
+            self.leave()
+        super().tick()
+
     def frame(self, scene: Scene, width: int, height: int) -> Frame:
-        frame = super().frame(scene, width, height)
-        if (status := self.status(scene)) != self._status:
-            self._status = status
-            self.page.send("status", status=status)
+        frame = super().frame(replace(scene, notice=""), width, height)
+        if not (self.state.closing or self.is_replaced):
+            self.page.show_fragment(self.fragment())
+            self._send_status(scene)
+            self._send_regions(frame)
         return frame
 
-    def status(self, scene: Scene) -> PageStatus:
+    def _send_status(self, scene: Scene) -> None:
+        offers = self.offers(scene)
+        status = self.status(scene, offers)
+        if any(offer.group == "prompt" for offer in offers):
+            # The other buttons stay, so that the page doesn't jump. Each of them cancels the prompt.
+            kept = (group for group in self._status.groups if group.place != "dock")
+            status = replace(status, groups=(*kept, *button_groups(offers)))
+        if status != self._status:
+            self._status = status
+            self.page.send("status", status=status)
+
+    def _send_regions(self, frame: Frame) -> None:
+        """Report which cells accept a click, and whether a swipe scrolls the picture."""
+        boxes = [(hit.x, hit.y, hit.width, hit.height) for hit in frame.hits]
+        scrolls = bool(frame.scroll_max)
+        if (boxes, scrolls) != self._regions:
+            self._regions = boxes, scrolls
+            self.page.send("regions", boxes=boxes, scrolls=scrolls)
+
+    def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:  # noqa: ARG002
+        """Return the verdict and the notice. A subclass adds its card and its buttons."""
         if not has_state_to_draw(scene.view):
             return PageStatus()
-        return PageStatus(verdict=verdict(scene.view, scene.now).text, notice=scene.notice)
+        status = PageStatus(notice=scene.notice, is_typing=scene.typing is not None)
+        if scene.stepping is not None:
+            state = scene.stepping.state
+            progress = f"{state.operation} {state.progress}. " if state.operation else ""
+            return replace(status, verdict=f"{progress}Time stands still.", tone="warn")
+        line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
+        return replace(status, verdict=line.text, tone=line.tone)
+
+    def fragment(self) -> str:
+        """Return the URL fragment that opens what the app shows."""
+        raise NotImplementedError
+
+    def try_navigate(self, fragment: str) -> bool:
+        """Show what a URL fragment names. Return False if that needs another app."""
+        raise NotImplementedError
 
     def press_button(self, name: str) -> None:
         """Handle a button of the page."""
-        if name == "switch":
-            self.leave()
+        if name == "list":
+            self.perform_offer("cancel")
+            self.try_navigate(LESSON_LIST)
+        elif not self.perform_offer(name) and self.perform_offer("cancel"):
+            self.perform_offer(name)

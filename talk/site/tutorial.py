@@ -3,26 +3,46 @@
 from __future__ import annotations
 
 import pickle
+import sys
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
+from typing import Final
 
 from msgspec.structs import replace
 
 from talk.learn.app import TutorialApp
 from talk.learn.backends import RealTimeSimLessonBackend
-from talk.learn.card_text import card_sections, next_key_prompt
+from talk.learn.card_text import card_sections
 from talk.learn.cli import SEED
-from talk.learn.controls import user_input_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
+from talk.learn.screen import PREDICT_FIRST, displayed_diagram
+from talk.learn.state import LessonState
 from talk.pictures.animations import BroadcastTraces
 from talk.site.bridge import PROGRESS_FILE, Page
-from talk.site.page_app import PageApp, PageStatus, status_with_lesson_menu
+from talk.site.content import (
+    PLACES,
+    Card,
+    CardParagraph,
+    PageButton,
+    PageStatus,
+    Place,
+    button_groups,
+    lesson_list_status,
+    main_buttons,
+    plain_card,
+)
+from talk.site.page_app import LESSON_LIST, PageApp
 from tui.draw.themes import AppearanceOptions
-from tui.keys import BOUND
+from tui.offers.model import Offer, OfferGroup
 from tui.scene import Scene
+
+_GUIDED_PLACES: Final[dict[OfferGroup, Place]] = {
+    group: place if group in ("views", "answers") else "more" for group, place in PLACES.items()
+}
+"""A guided step needs only its answers and its main button, so the other actions are collapsed."""
 
 
 @cache
@@ -32,57 +52,84 @@ def load_lessons() -> tuple[Sequence[Lesson], BroadcastTraces]:
 
 
 class PageTutorial(PageApp, TutorialApp):
+    def paint(self, now: int) -> None:
+        # On a slow device, unread facts would make every node look silent.
+        self.feed.apply_facts_until(sys.maxsize)
+        super().paint(now)
+
+    def fragment(self) -> str:
+        lesson = self._requested or (self.session and self.session.state.lesson)
+        return LESSON_LIST if self.in_menu or not lesson else f"lesson={lesson.number}"
+
+    def try_navigate(self, fragment: str) -> bool:
+        self.in_menu = fragment == LESSON_LIST
+        return fragment == self.fragment()
+
     def press_button(self, name: str) -> None:
-        if name == "lessons":
-            self.in_menu = True
-        elif name == "next":
-            self._press_prompted_key()
+        if name == "cluster":
+            self.leave()
+        elif name == "tutorial":
+            self.perform_offer(f"lesson {self.menu.lesson.number}")
         else:
             super().press_button(name)
 
-    def _press_prompted_key(self) -> None:
-        """Press the key that the card asks for. For a write, Enter fills in the whole command."""
-        status = self.status(self.displayed_scene())
-        key = status.prompt[0]
-        if not status.button or self.faults.is_injecting or self.keys.operations.busy:
-            return
-        if self.command_line.input_line is not None:
-            self.command_line.handle_key("enter", None)
-        else:
-            self.action_do("run" if key == "w" else BOUND.get(key, "run"))
-
-    def status(self, scene: Scene) -> PageStatus:
-        status = replace(super().status(scene), mode="tutorial", live=True)
+    def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:
         if self.in_menu:
-            return status_with_lesson_menu(status, self.menu)
+            return lesson_list_status(self.menu)
         if (session := self.session) is None or self._is_starting():
-            return status
+            lesson = self.menu.lesson
+            card = plain_card(lesson.title, "Starting a cluster…", caption=lesson.label)
+            return PageStatus(mode="tutorial", live=True, card=card)
         state = session.state
-        paragraphs = (
-            "".join(text for text, _ in (paragraph.marker, *paragraph.text))
-            + " (selected)" * paragraph.selected
-            for section in card_sections(state)
-            for paragraph in section
-        )
-        typed = scene.typing.text if scene.typing is not None else ""
-        key, label = prompt = next_key_prompt(
-            state, session.wait_description, typed, scene.selected
-        )
-        if key and not typed and self._page < self._pages - 1:
-            prompt = ("enter", label := "Read on.")
-        elif not key:
-            label = ""
-        elif state.next_action == "choose":  # Only the reader makes a prediction.
-            prompt, label = (key, "Choose your answer on the card below."), ""
-        elif key == "w":
-            label = f"Type the command :{user_input_for_action(state.step.action).command}"
+        main = _main_buttons(state, offers, session.wait_description)
+        main_ids = {button.id for button in main}
+        if state.has_open_question:
+            # The labels of waiting messages can contain the answer.
+            offers = [offer for offer in offers if offer.group != "messages"]
+        places = PLACES if state.has_unsolved_challenge or state.detour else _GUIDED_PLACES
+        groups = button_groups((offer for offer in offers if offer.id not in main_ids), places)
+        status = super().status(scene, offers)
+        if state.has_open_question and self._is_lesson_visible():
+            status = replace(status, verdict=PREDICT_FIRST, tone="")
         return replace(
             status,
-            lesson=state.lesson.number,
-            paragraphs=(state.step.title, *paragraphs),
-            prompt=prompt,
-            button=label,
+            mode="tutorial",
+            live=True,
+            card=_lesson_card(state),
+            groups=(*groups, main_buttons(*main)),
+            has_picture=displayed_diagram(state) is not None or not self._is_lesson_visible(),
         )
+
+
+def _main_buttons(state: LessonState, offers: list[Offer], waiting_text: str) -> list[PageButton]:
+    """Return the buttons that move through a lesson. A disabled button says what the lesson awaits."""
+    labels = {offer.id: offer.label for offer in offers}
+    if "to lesson" in labels:
+        return [PageButton("to lesson", labels["to lesson"])]
+    if state.has_unsolved_challenge and not state.has_failed_challenge:
+        return [PageButton(name, labels[name]) for name in ("hint", "restart") if name in labels]
+    back = PageButton("previous", "Back", disabled="previous" not in labels)
+    if "next" in labels:
+        return [back, PageButton("next", labels["next"], "primary")]
+    label = "Choose an answer" if state.next_action == "choose" else waiting_text or "Running…"
+    return [back, PageButton("next", label, "primary", disabled=True)]
+
+
+def _lesson_card(state: LessonState) -> Card:
+    paragraphs = tuple(
+        CardParagraph(paragraph.text, paragraph.marker)
+        for section in card_sections(state)
+        for paragraph in section
+        if not (paragraph.answer and state.has_open_question)
+    )
+    caption = state.lesson.label
+    if len(state.lesson.steps) > 1:
+        caption += f" · step {state.shown + 1} of {len(state.lesson.steps)}"
+    if state.showing_result:
+        caption += " · result"
+    elif state.hint:
+        caption += f" · hint {state.hint}"
+    return Card(state.step.title, paragraphs, caption)
 
 
 def _load_completed_lessons(page: Page) -> CompletedLessons:

@@ -116,7 +116,7 @@ async def measure_speed(site: Path, rounds: int) -> bool:
             began, before = monotonic(), await simulated_seconds(browser)
             await asyncio.sleep(3)
             speeds.append((await simulated_seconds(browser) - before) / (monotonic() - began))
-            await click(page, "[data-button=undo]")
+            await run_command(page, "undo")
             await asyncio.sleep(2)
     figure("speed of five nodes during a failure", speeds, "times real time")
     return min(speeds) >= 2

@@ -16,13 +16,28 @@ function setHidden(hidden) {
 
 const post = (message) => postMessage(JSON.stringify(message));
 
+const fetchFile = fetch.bind(self);
+const SCRIPTS = ["worker.js", "pyodide.js", "pyodide.asm.js"];
+const downloaded = new Map();
+
+// Gives the page a copy of each file, so that it can start more workers after the site is republished.
+async function sendCopies() {
+  for (const name of SCRIPTS) {
+    const response = await fetchFile(name, { cache: "force-cache" });
+    if (response.ok) downloaded.set(name, response);
+  }
+  const blobs = await Promise.all([...downloaded].map(async ([name, response]) => [name, await response.blob()]));
+  postMessage({ type: "copies", blobs });
+}
+
 // Starts all downloads, and returns a promise of the response for each name.
-function download(sizes) {
+function download(sizes, locate) {
   const total = Object.values(sizes).reduce((sum, size) => sum + size);
   let received = 0;
   const unpack = async (name) => {
-    const response = await fetch(`${name}.bin`);
+    const response = await fetchFile(locate(`${name}.bin`));
     if (!response.ok) throw new Error(`${response.url}: status ${response.status}`);
+    downloaded.set(`${name}.bin`, response.clone());
     const counter = new TransformStream({
       transform(chunk, stream) {
         post({ type: "loading", fraction: (received += chunk.length) / total });
@@ -46,17 +61,18 @@ function install(fileSystem, archive) {
   }
 }
 
-async function startPython({ sizes, lock }) {
-  const files = download(sizes);
+async function startPython({ sizes, lock }, copies, base) {
+  const locate = (name) => copies[name] ?? base + name;
+  const files = download(sizes, locate);
   self.fetch = (url) => files.get(String(url).split("/").pop()); // Pyodide requests its two files.
   const archive = files.get("app").then((response) => response.arrayBuffer());
   const [{ loadPyodide }, { default: createPyodideModule }] = await Promise.all([
-    import("./pyodide.js"),
-    import("./pyodide.asm.js"),
+    import(locate("pyodide.js")),
+    import(locate("pyodide.asm.js")),
   ]);
   const env = { TERM: "xterm-256color", COLORTERM: "truecolor", LANG: "C.UTF-8" };
   const [pyodide, bytes] = await Promise.all([
-    loadPyodide({ indexURL: new URL(".", location).href, lockFileContents: lock, createPyodideModule, env }),
+    loadPyodide({ indexURL: base, lockFileContents: lock, createPyodideModule, env }),
     archive,
     ...files.values(),
   ]);
@@ -68,11 +84,11 @@ async function startPython({ sizes, lock }) {
   return (self.pyodide = pyodide); // The globals `pyodide` and `site` are for the browser's console.
 }
 
-async function main({ settings, visit, job }) {
+async function main({ settings, copies, base, visit, job }) {
   const waiting = [];
   let receive = (text) => waiting.push(text);
   self.onmessage = ({ data }) => (typeof data === "boolean" ? setHidden(data) : receive(data));
-  const pyodide = await startPython(settings);
+  const pyodide = await startPython(settings, copies, base);
   const send = (text) => postMessage(text);
   if (job) {
     receive = pyodide.pyimport("talk.site.bridge").serve_job(job, send);
@@ -81,6 +97,7 @@ async function main({ settings, visit, job }) {
     const site = (self.site = pyodide.pyimport("talk.site.browser").Site(JSON.stringify(visit), send));
     receive = (text) => site.receive(text);
     waiting.forEach(receive);
+    sendCopies().catch(console.warn); // Without the copies, later workers use the server's files.
     await site.run();
   }
 }

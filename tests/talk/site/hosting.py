@@ -14,6 +14,7 @@ from tests.chromium import Page
 PREFIX: Final = "/courses/cs-101/"
 LIVE: Final = "document.body?.dataset.state === 'live'"
 SCREEN: Final = "document.querySelector('.xterm-rows').textContent.replaceAll('\\u00a0', ' ')"
+TEXT: Final = "document.getElementById('text').textContent"
 PATIENCE_S: Final = 240.0
 """Timeout for each wait, in seconds. Pyodide normally starts in seconds, but takes much longer on a
 busy machine.
@@ -43,7 +44,9 @@ async def serve(directory: Path, served: list[Path]) -> AsyncGenerator[str]:
 async def wait_for(page: Page, expression: str) -> Any:
     """Wait until an expression is truthy. Fail at once if the page reports that Python stopped."""
     failed = "document.body?.dataset.state === 'failed'"
-    value = await page.until(f"({failed}) || ({expression})", PATIENCE_S)
+    # An element would arrive in Python as an empty dictionary.
+    result = f"((value) => value instanceof Element || value)({expression})"
+    value = await page.until(f"({failed}) || {result}", PATIENCE_S)
     assert not await page.evaluate(failed), page.errors
     return value
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import json
 import lzma
 import shutil
 from base64 import b64decode, b64encode
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
@@ -27,19 +28,30 @@ from cluster.sim.interactive.links import MAY_DIFFER, parse_link, simulator_fing
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
-from talk.learn.lesson import BUNDLED, open_lessons
+from talk.learn.cli import record_lessons_as_html
+from talk.learn.lesson import BUNDLED, Lesson
 from talk.site import build
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
+from tests.talk.site.firefox import FIREFOX, firefox
 from tests.talk.site.hosting import (
     LIVE,
     PATIENCE_S,
     PREFIX,
     SCREEN,
-    centre_of,
+    TEXT,
     click,
     run_command,
     serve,
     wait_for,
+)
+from tests.talk.site.phone import (
+    PHONE,
+    assert_accessible,
+    assert_fits_a_phone,
+    choose,
+    enabled_button,
+    tap,
+    tap_and_read,
 )
 from tui.names import TAB_DIGITS
 from tui.sources.simulated import SESSION
@@ -52,13 +64,10 @@ pytestmark = [
     pytest.mark.timeout(1_800),
 ]
 VERDICT = "document.getElementById('verdict').textContent"
-TEXT = "document.getElementById('text').textContent"
 WARNING = "document.getElementById('warning').textContent"
-NEXT = "document.getElementById('next')"
-FIRST_ANSWER = """[...document.querySelector('.xterm-rows').children]
-    .filter((row) => /○\\s1\\s/.test(row.textContent))
-    .map((row) => [row.getBoundingClientRect(), row.textContent.search(/○\\s1\\s/) + 3])
-    .map(([box, x]) => [box.x + (box.width * x) / terminal.cols, box.y + box.height / 2])[0]"""
+NOTICE = "document.getElementById('notice').textContent"
+MODE = "document.body.dataset.mode"
+SHADOW_ROOTS = "[...document.querySelectorAll('*')].flatMap((each) => each.shadowRoot ?? [])"
 DAMAGE_PROGRESS = f"try {{ localStorage['masterless-lessons:{PREFIX}'] = '\\ud800' }} catch {{}}"
 OWN_LESSON = """\
 ---
@@ -83,13 +92,17 @@ class Host(NamedTuple):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Build a site with only the first bundled lesson and one custom lesson. Other tests cover the
-    remaining lessons.
-    """
+    """Build a site with one custom lesson. Recording is slow, so only two lessons are recorded."""
+
+    async def record_two(lessons: Sequence[Lesson], *, real_processes: bool) -> str:
+        return await record_lessons_as_html(
+            (lessons[0], lessons[-1]), real_processes=real_processes
+        )
+
     course, directory = tmp_path_factory.mktemp("course"), tmp_path_factory.mktemp("site")
     (course / "ours.md").write_text(OWN_LESSON)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(build, "open_lessons", lambda path=BUNDLED / "1-saved.md": open_lessons(path))
+        patch.setattr(build, "record_lessons_as_html", record_two)
         assert masterless.main(["site", str(directory), "--lessons", str(course)]) == 0
     return directory
 
@@ -105,9 +118,9 @@ def assert_clean(page: Page, host: Host) -> None:
     assert [url for url in page.requests if not url.startswith((host.url, "data:", "blob:"))] == []
 
 
-async def tap(page: Page, x: float, y: float) -> None:
-    await page.send("Input.dispatchTouchEvent", type="touchStart", touchPoints=[{"x": x, "y": y}])
-    await page.send("Input.dispatchTouchEvent", type="touchEnd", touchPoints=[])
+def test_the_download_is_at_most_ten_megabytes(site: Path) -> None:
+    files = (site / "index.html", *site.glob("assets/*/*"))
+    assert sum(len(gzip.compress(path.read_bytes(), 6)) for path in files) <= 10_000_000
 
 
 def test_the_site_has_its_parts_and_no_local_path(site: Path) -> None:
@@ -128,8 +141,10 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     await wait_for(page, LIVE)
     await click(page, "[data-button=kill]")
     await wait_for(page, f"{VERDICT}.includes('n3')")
-    for button, mode in ((".cluster", "list"), (".tutorial", "cluster")):
-        await click(page, f"{button}[data-button=switch]")
+    await assert_accessible(page)
+    await click(page, "[data-button=skip]")
+    for mode in ("list", "cluster"):
+        await click(page, f"[data-button={mode}]")
         await wait_for(page, f"document.body.dataset.mode === '{mode}'")
     assert "n3" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
     for screen, digit in TAB_DIGITS.items():
@@ -142,11 +157,11 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
             )
     assert "quit" not in await page.evaluate(SCREEN)
     await page.press("1", "R")
-    await wait_for(page, f"{SCREEN}.includes('needs the terminal version')")
+    await wait_for(page, f"{NOTICE}.includes('needs the terminal version')")
     await run_command(page, "step")
-    await wait_for(page, TEXT)
+    await wait_for(page, f"{VERDICT}.includes('Time stands still')")
     await run_command(page, "put colour <b>red</b>")
-    await wait_for(page, f"{TEXT}.includes('<b>red</b>')")
+    await wait_for(page, f"{VERDICT}.includes('<b>red</b>')")
     before = await page.evaluate(TEXT)
     await run_command(page, "deliver")
     sentence = await wait_for(page, f"{TEXT} !== {json.dumps(before)} && {TEXT}")
@@ -161,16 +176,16 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
 
     other = url.replace(link.fingerprint, "00000000")
     page = await host.browser.open(other, size=(390, 844), phone=True)
-    await wait_for(page, f"{LIVE} && {VERDICT}.includes('n3')")
+    await wait_for(page, f"{LIVE} && {VERDICT}.includes('<b>red</b>')")
     await wait_for(page, f"{TEXT} === {json.dumps(sentence)}")
     assert await page.evaluate(WARNING) == MAY_DIFFER
     assert await page.evaluate("document.documentElement.scrollWidth") <= 390
-    await tap(page, *await centre_of(page, "[data-button=share]"))
+    await tap(page, "share")
     await wait_for(page, f"location.href === {json.dumps(url)}")
     assert_clean(page, host)
 
 
-async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
+async def test_the_page_cooperates_with_the_browser(host: Host) -> None:
     page = await host.browser.open(f"{host.url}#nodes=<img src=x>", first=DAMAGE_PROGRESS)
     await wait_for(page, LIVE)
     assert "<img src=x>" in await page.evaluate(WARNING)
@@ -192,33 +207,184 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
     await page.send("Page.bringToFront")
 
     await wait_for(page, "!document.hidden")
-    await click(page, ".cluster[data-button=switch]")
-    await wait_for(page, f"{SCREEN}.includes('A lesson of our course')")
-    await click(page, "#next")
-    await wait_for(page, f"!{WARNING}")
-    buttons: dict[str, bool] = {}
-    async with asyncio.timeout(2 * PATIENCE_S):
-        while not await page.evaluate("Object.values(localStorage).join().includes('1-saved')"):
-            label, is_disabled = await page.evaluate(f"[{NEXT}.textContent, {NEXT}.disabled]")
-            buttons[label] = is_disabled
-            if label.startswith("Choose your answer"):
-                await wait_for(page, f"/[○●] 2 /.test({TEXT}) || !/Choose your/.test({TEXT})")
-                if (answer := await page.evaluate(FIRST_ANSWER)) is not None:
-                    await page.click(*answer)
-            elif not is_disabled:
-                await click(page, "#next")
-            await asyncio.sleep(0.2)
-    assert {off for label, off in buttons.items() if label.startswith("Choose your")} == {True}
-    assert not any(label.startswith("Press w") for label in buttons)
+    await click(page, "[data-button=list]")
+    await wait_for(page, enabled_button("lesson", "A lesson of our course"))
+    await click(page, "[data-button=tutorial]")
+    await wait_for(page, f"!{WARNING} && {TEXT}.includes('Meet the cluster')")
+    for distance, mode in ((-1, "list"), (-1, "cluster"), (2, "tutorial")):
+        await page.evaluate(f"history.go({distance})")
+        await wait_for(page, f"{MODE} === '{mode}'")
+    assert_clean(page, host)
+
+
+async def test_an_open_tab_needs_no_file_from_the_server(site: Path, tmp_path: Path) -> None:
+    """Republishing deletes the files of the previous build, and the Compare tab starts new workers."""
+    async with chromium(tmp_path) as browser:
+        async with serve(site, []) as url:
+            page = await browser.open(url)
+            await wait_for(page, f"{LIVE} && copies['app.bin']")
+        await page.send("Network.clearBrowserCache")
+        body = b64encode(msgspec.msgpack.encode(parse_link("#nodes=3").setup)).decode()
+        await page.evaluate(f"""
+            var reply = null;
+            startWorker({{job: {SESSION!r}}}, (message) => message.type !== 'loading' && (reply = message))
+                .postMessage(JSON.stringify({{type: 'request', body: {body!r}}}));
+        """)
+        assert (await wait_for(page, "reply"))["type"] == "reply"
+
+
+@pytest.mark.skipif(not FIREFOX, reason="firefox-esr is not installed")
+async def test_the_page_starts_in_firefox(site: Path, tmp_path: Path) -> None:
+    async with serve(site, []) as url, firefox(tmp_path, url) as page:
+        await page.until(f"{LIVE} || document.body.dataset.state === 'failed'")
+        assert await page.evaluate(LIVE), await page.evaluate("document.body.innerText")
+        await page.evaluate(f"{enabled_button('kill')}.click()")
+        await page.until(f"{TEXT}.includes('You killed n3') && {SCREEN}.includes('n3')")
+
+
+async def open_lesson(page: Page, number: int) -> None:
+    await tap(page, "list")
+    await tap(page, f"lesson {number}")
+    await wait_for(page, f"location.hash === '#lesson={number}' && {enabled_button('write')}")
+
+
+async def finish_lesson(page: Page) -> None:
+    while await page.evaluate(MODE) != "list":
+        await wait_for(page, f"!!({enabled_button('next')} || {enabled_button('answer 1')})")
+        await assert_fits_a_phone(page)
+        assert "did not do what this lesson expected" not in await page.evaluate(TEXT)
+        if await page.evaluate(f"!!{enabled_button('answer 1')}"):
+            await choose(page, "answer 1")
+        await tap_and_read(page, "next")
+
+
+async def test_two_lessons_are_finished_by_touch_and_remembered(host: Host) -> None:
+    page = await host.browser.open(host.url, size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    await assert_fits_a_phone(page)
+    for view in ("matrix", "flow", "recovery"):
+        right = f"{enabled_button(f'view {view}')}.getBoundingClientRect().right"
+        assert await page.evaluate(right) <= PHONE[0]
+    await tap(page, "tutorial")
+    await finish_lesson(page)
+    await assert_accessible(page)
+    await open_lesson(page, 9)
+    await finish_lesson(page)
     assert_clean(page, host)
     await page.close()
 
-    page = await host.browser.open(f"{host.url}#lesson=1")
-    await wait_for(page, f"{LIVE} && {TEXT}.includes('Meet the cluster')")
-    assert "quit" not in await page.evaluate(SCREEN)
-    await click(page, "[data-button=lessons]")
-    await wait_for(page, f"{TEXT}.includes('Completed')")
+    page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
+    await wait_for(page, f"{LIVE} && {TEXT}.includes('completed 2 of')")
+
+
+async def write_through(page: Page, node: str) -> None:
+    await choose(page, f"select {node}")
+    before = await page.evaluate(NOTICE)
+    await tap(page, "write")
+    await wait_for(page, f"{NOTICE} !== {json.dumps(before)} && /^Wrote/.test({NOTICE})")
+
+
+async def read_until_solved(page: Page) -> None:
+    """Repeat a read, because the replicas may still be exchanging their values."""
+    async with asyncio.timeout(PATIENCE_S):
+        while "Solved" not in await page.evaluate(TEXT):
+            await tap(page, "read", unless=f"{TEXT}.includes('Solved')")
+            await wait_for(page, f"/Read via/.test({NOTICE}) || {TEXT}.includes('Solved')")
+            await asyncio.sleep(2)
+
+
+async def isolate(page: Page, node: str) -> None:
+    await choose(page, f"select {node}")
+    await tap(page, f"isolate {node}")
+    await wait_for(page, enabled_button("isolate", "Reconnect"))
+
+
+async def solve_false_death(page: Page) -> None:
+    await assert_accessible(page)
+    await isolate(page, "n3")
+
+
+async def solve_unconfirmed_write(page: Page) -> None:
+    await tap(page, "step_mode")
+    await wait_for(page, enabled_button("run"))
+    await tap(page, "write")
+    waiting = "document.querySelector('[data-group=messages]')?.textContent"
+    while "→ client" not in (before := await wait_for(page, waiting)):
+        await tap(page, "deliver")
+        await wait_for(page, f"{waiting} !== {json.dumps(before)}")
+    await choose(page, "item", "→ client")
+    await tap(page, "drop")
+    await wait_for(page, f"!{enabled_button('item', '→ client')}")
+    await tap(page, "run")
+    await wait_for(page, f"{TEXT}.includes('✓') && !{enabled_button('run')}")
+    await read_until_solved(page)
+
+
+async def solve_lost_write(page: Page) -> None:
+    await tap(page, "split")
+    await wait_for(page, f"/(two|2) masters/i.test({VERDICT})")
+    await write_through(page, "n3")
+    await tap(page, "undo", "Heal")
+
+
+async def solve_stale_quorum(page: Page) -> None:
+    await write_through(page, "n4")
+    await choose(page, "select n3")
+    await tap(page, "move n3")
+    await wait_for(page, enabled_button("move", "back"))
+    await choose(page, "select n5")
+    await tap(page, "move n5")
+    await wait_for(page, f"/n3\\W+(and )?n5/.test({VERDICT})")
+    await write_through(page, "n4")
+    await choose(page, "select n3")
+    await read_until_solved(page)
+
+
+async def solve_three_siblings(page: Page) -> None:
+    await tap(page, "menu quorums")
+    await tap(page, "quorum w=1")
+    await wait_for(page, enabled_button("menu quorums", "W=1"))
+    for node in ("n3", "n5"):
+        await isolate(page, node)
+    for node in ("n3", "n4", "n5"):
+        await write_through(page, node)
+    await tap(page, "undo", "Heal")
+    await wait_for(page, "document.querySelector('#verdict.good') !== null")
+    await read_until_solved(page)
+
+
+SOLUTIONS = {
+    11: solve_false_death,
+    12: solve_unconfirmed_write,
+    13: solve_lost_write,
+    14: solve_stale_quorum,
+    15: solve_three_siblings,
+}
+
+
+async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
+    page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    for number, solve in SOLUTIONS.items():
+        await open_lesson(page, number)
+        await assert_fits_a_phone(page)
+        await solve(page)
+        await wait_for(page, f"{TEXT}.includes('Solved')")
     assert_clean(page, host)
+
+
+async def test_the_manual_is_accessible(host: Host) -> None:
+    for name, size, scheme in (
+        ("concepts/replication", PHONE, "light"),
+        ("index", (1280, 800), "dark"),
+    ):
+        page = await host.browser.open("about:blank", size=size)
+        features = [{"name": "prefers-color-scheme", "value": scheme}]
+        await page.send("Emulation.setEmulatedMedia", features=features)
+        await page.send("Page.navigate", url=f"{host.url}manual/{name}.html")
+        await wait_for(page, f"{SHADOW_ROOTS}.some((root) => root.querySelector('input'))")
+        await assert_accessible(page)
+        await page.close()
 
 
 async def test_links_give_the_same_facts_in_the_browser_and_in_cpython(host: Host) -> None:
@@ -271,10 +437,13 @@ async def test_the_recorded_lessons_and_the_manual_work_without_webassembly(host
     await page.until(
         "document.readyState === 'complete' && /manual/.test(document.title)", PATIENCE_S
     )
-    roots = "[...document.querySelectorAll('*')].flatMap((each) => each.shadowRoot ?? [])"
-    await page.until(f"{roots}.some((root) => root.querySelector('input'))", PATIENCE_S)
+    await page.until(f"{SHADOW_ROOTS}.some((root) => root.querySelector('input'))", PATIENCE_S)
     await click(page, ".md-search__button")
-    await page.until(f"{roots}.some((root) => root.activeElement?.matches('input'))", PATIENCE_S)
+    await page.until(
+        f"{SHADOW_ROOTS}.some((root) => root.activeElement?.matches('input'))", PATIENCE_S
+    )
     await page.send("Input.insertText", text="CLUSTERDOWN")
-    await page.until(f"{roots}.some((root) => root.querySelector('a[href*=redis]'))", PATIENCE_S)
+    await page.until(
+        f"{SHADOW_ROOTS}.some((root) => root.querySelector('a[href*=redis]'))", PATIENCE_S
+    )
     assert_clean(page, host)

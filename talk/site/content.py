@@ -1,0 +1,135 @@
+"""The text and the buttons that the page shows as HTML. `page/content.js` only displays these values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Final, Literal
+
+from msgspec import Struct
+
+from tui.draw.frame import StyledText
+from tui.offers.model import GROUP_TITLES, Offer, OfferGroup
+
+if TYPE_CHECKING:
+    from talk.learn.menu import LessonMenu
+
+Place = Literal["views", "choices", "actions", "more", "dock"]
+"""The element that holds a group of buttons. The dock is always visible, and `more` is collapsed."""
+PLACES: Final[dict[OfferGroup, Place]] = {
+    "views": "views",
+    "answers": "choices",
+    "prompt": "dock",
+    "message": "dock",
+    "messages": "actions",
+    "steps": "actions",
+    "nodes": "actions",
+    "node": "actions",
+    "data": "actions",
+    "cluster": "actions",
+    "lesson": "actions",
+}
+"""The place of each group of offers. The page omits the other groups."""
+_SELECTIONS: Final = ("views", "answers", "nodes", "messages")
+"""The groups in which a button selects something."""
+_FIRST_VIEWS: Final = ("view home", "view matrix", "view flow", "view recovery")
+"""The tabs that a phone shows without scrolling."""
+
+
+class PageButton(Struct, frozen=True):
+    id: str
+    label: str
+    style: Literal["", "primary", "bad", "warn", "done"] = ""
+    chosen: bool | None = None
+    """Whether the button is selected, or None if it doesn't select anything."""
+    detail: str = ""
+    disabled: bool = False
+
+
+class ButtonGroup(Struct, frozen=True):
+    id: str
+    title: str
+    place: Place
+    buttons: tuple[PageButton, ...]
+
+
+class CardParagraph(Struct, frozen=True):
+    text: StyledText
+    marker: tuple[str, str] = ("", "")
+
+
+class Card(Struct, frozen=True):
+    title: str = ""
+    paragraphs: tuple[CardParagraph, ...] = ()
+    caption: str = ""
+    """A line above the title, such as the position in a lesson."""
+
+
+class PageStatus(Struct, frozen=True):
+    """Everything that the page shows outside the picture."""
+
+    mode: Literal["cluster", "tutorial", "list"] = "cluster"
+    live: bool = False
+    """Whether the frame shows the present of a cluster, or the tutorial."""
+    verdict: str = ""
+    tone: str = ""
+    notice: str = ""
+    card: Card = Card()
+    groups: tuple[ButtonGroup, ...] = ()
+    has_picture: bool = True
+    is_typing: bool = False
+
+
+BACK_TO_CLUSTER: Final = PageButton("cluster", "Back to the cluster")
+
+
+def plain_card(title: str, *texts: str, caption: str = "") -> Card:
+    return Card(title, tuple(CardParagraph([(text, "")]) for text in texts if text), caption)
+
+
+def main_buttons(*buttons: PageButton) -> ButtonGroup:
+    return ButtonGroup("main", "Main actions", "dock", buttons)
+
+
+def button_groups(
+    offers: Iterable[Offer], places: Mapping[OfferGroup, Place] = PLACES
+) -> tuple[ButtonGroup, ...]:
+    """Convert offers to groups of buttons, in the order of `places`."""
+    buttons: dict[OfferGroup, list[PageButton]] = {group: [] for group in places}
+    for offer in sorted(offers, key=lambda offer: offer.id not in _FIRST_VIEWS):
+        if offer.group in places:
+            chosen = offer.chosen if offer.chosen or offer.group in _SELECTIONS else None
+            buttons[offer.group].append(PageButton(offer.id, offer.label, chosen=chosen))
+    return tuple(
+        ButtonGroup(group, GROUP_TITLES[group], places[group], tuple(members))
+        for group, members in buttons.items()
+        if members
+    )
+
+
+def lesson_list_status(menu: LessonMenu) -> PageStatus:
+    """Return the page that lists the lessons, with a group for each part of the course."""
+    parts: dict[str, list[PageButton]] = {}
+    completed = [each for each in menu.lessons if each.progress_id in menu.completed.names]
+    for lesson in menu.lessons:
+        is_done = lesson in completed
+        button = PageButton(
+            f"lesson {lesson.number}",
+            f"{lesson.number}. {lesson.title}",
+            style="done" if is_done else "",
+            chosen=lesson is menu.lesson,
+            detail="✓ Completed" if is_done else lesson.terms,
+        )
+        parts.setdefault(lesson.part or "More lessons", []).append(button)
+    groups = [
+        ButtonGroup(f"part {part}", part, "choices", tuple(buttons))
+        for part, buttons in parts.items()
+    ]
+    start = PageButton("tutorial", f"Open {menu.lesson.label.lower()}", "primary")
+    progress = f"You have completed {len(completed)} of {len(menu.lessons)}."
+    return PageStatus(
+        mode="list",
+        live=True,
+        card=plain_card("Lessons", f"Each lesson takes about five minutes. {progress}"),
+        groups=(*groups, main_buttons(BACK_TO_CLUSTER, start)),
+        has_picture=False,
+    )

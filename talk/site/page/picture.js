@@ -1,0 +1,89 @@
+// The picture: a terminal that shows the dashboard's frames, and reports keys, clicks and touches.
+/* global Terminal, FitAddon, element, send, type, expectSelection */
+/* exported openTerminal, showRegions */
+"use strict";
+
+const CELL = { width: 0.603, height: 1.17 }; // In units of the font size.
+const HEADER_ROWS = 2; // The page clips the tabs and the verdict, because it shows them as HTML.
+const FULL = { columns: 120, rows: 34 }; // The size at which the Overview has all of its panels.
+const NARROW = { columns: 58, rows: 29 }; // The size for one picture at a time.
+let terminal;
+let regions = { boxes: [], scrolls: false };
+
+function showRegions(next) {
+  regions = next;
+  element("stage").classList.toggle("scrolls", regions.scrolls);
+}
+
+function fit(addon) {
+  const stage = element("stage");
+  if (!stage.clientHeight) return;
+  const isNarrow = stage.clientWidth < 700;
+  const { columns, rows } = isNarrow ? NARROW : FULL;
+  const largest = Math.floor(Math.min(stage.clientWidth / columns / CELL.width, stage.clientHeight / rows / CELL.height));
+  terminal.options.fontSize = Math.max(isNarrow ? 10 : 11, Math.min(largest, 22));
+  const size = addon.proposeDimensions();
+  const footerRows = isNarrow ? 1 : 0; // A narrow picture also clips the keyboard shortcuts.
+  terminal.resize(size.cols, size.rows + HEADER_ROWS + footerRows);
+  stage.style.setProperty("--rows", terminal.rows);
+  stage.style.setProperty("--header-rows", HEADER_ROWS);
+  stage.style.setProperty("--footer-rows", footerRows);
+  send({ type: "resize", size: [terminal.cols, terminal.rows] });
+}
+
+// Returns false for a key that the browser should handle.
+function isDashboardKey(event) {
+  const isShortcut = event.ctrlKey || event.metaKey || event.altKey || /^F\d+$/.test(event.key);
+  return event.type === "keypress" || !(isShortcut || (event.key === "Tab" && event.shiftKey));
+}
+
+function cellAt({ clientX, clientY }) {
+  const box = terminal.element.querySelector(".xterm-screen").getBoundingClientRect();
+  const column = Math.floor(((clientX - box.left) / box.width) * terminal.cols);
+  const row = Math.floor(((clientY - box.top) / box.height) * terminal.rows);
+  return [Math.max(0, column), Math.max(0, row)];
+}
+
+function isClickable(point) {
+  const [column, row] = cellAt(point);
+  return regions.boxes.some(([x, y, width, height]) => x <= column && column < x + width && y <= row && row < y + height);
+}
+
+// Reports a tap as a click. A swipe scrolls a list in the picture, or else the page. Two fingers zoom.
+function followPointers(target) {
+  let start = null;
+  const report = (button, point, end) => {
+    const [column, row] = cellAt(point);
+    type(`\x1b[<${button};${column + 1};${row + 1}${end}`);
+  };
+  const listen = (name, handle) => target.addEventListener(name, (event) => (event.stopPropagation(), handle(event)), true);
+  listen("touchstart", ({ touches }) => (start = touches.length === 1 ? { y: touches[0].clientY, isTap: true } : null));
+  listen("touchmove", ({ touches: [touch] }) => {
+    if (!start || Math.abs(touch.clientY - start.y) < 24) return;
+    if (regions.scrolls && visualViewport.scale === 1) report(touch.clientY < start.y ? 65 : 64, touch, "M");
+    start = { y: touch.clientY, isTap: false };
+  });
+  listen("touchend", (event) => {
+    if (!start?.isTap || !event.cancelable) return;
+    event.preventDefault(); // Otherwise, the browser also sends a click and opens its keyboard.
+    for (const end of "Mm") report(0, event.changedTouches[0], end);
+  });
+  const pageScrolls = () => !regions.scrolls && document.documentElement.scrollHeight > innerHeight;
+  target.addEventListener("wheel", (event) => (event.ctrlKey || pageScrolls()) && event.stopPropagation(), true);
+  target.addEventListener("pointermove", (event) => target.classList.toggle("clickable", isClickable(event)));
+  target.addEventListener("pointerdown", (event) => expectSelection(isClickable(event)));
+}
+
+function openTerminal() {
+  const theme = { background: "#121212", foreground: "#dcdcdc" };
+  terminal = new Terminal({ fontFamily: "Dashboard, monospace", scrollback: 0, theme });
+  const addon = new FitAddon.FitAddon();
+  terminal.loadAddon(addon);
+  terminal.open(element("terminal"));
+  terminal.textarea.setAttribute("aria-label", "Dashboard. Press ? for its shortcuts, and Shift+Tab to leave it.");
+  terminal.attachCustomKeyEventHandler(isDashboardKey);
+  terminal.onData(type);
+  followPointers(element("terminal"));
+  new ResizeObserver(() => fit(addon)).observe(element("terminal"));
+  fit(addon);
+}

@@ -1,0 +1,179 @@
+"""Tests of the page's Python side in CPython. They exchange the same messages as the page does."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from cluster.config import SECOND
+from cluster.sim.simulator import START
+from talk.learn.lesson import open_lessons
+from talk.site import browser, cluster_app, narration, tutorial
+from talk.site.cluster_app import WELCOME, PageClusterApp
+from talk.site.content import PageStatus
+from talk.site.manual import SCENARIO
+from tests.talk.site.hosting import PATIENCE_S
+from tui.cli.manual_pages import manual_directory
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+SIZES = ((120, 36), (56, 33))
+"""The terminal's size on a desktop and on a phone."""
+SCENARIOS = [
+    (page.stem, fragment)
+    for page in sorted(manual_directory().rglob("*.md"))
+    for fragment in SCENARIO.findall(page.read_text("utf-8"))
+]
+PROMISES: dict[str, dict[float, str]] = {
+    "architectures": {15: "Two masters"},
+    "conflicts": {23: "Replicas of cart.*2 siblings"},
+    "majority": {15: "n1 and n2 .* no quorum.* n[345] leads"},
+    "membership": {13: "n3 is dead.*suspicion timed out", 17: "n3 is back.*#1"},
+    "partitioning": {16: r"n6 joined.*[1-9]\d of 192 replicas"},
+    "replication": {11: "hints wait for n3", 19: "hints delivered"},
+    "rooms": {13: r"n3's \d rooms restarted.*token 2"},
+    "site": {11: "n3 is dead", 19: "n3 is back"},
+}
+"""What the text of each page promises, as a pattern for the screen at each simulated second."""
+
+
+class Visit:
+    """The page's side of the connection."""
+
+    def __init__(self, fragment: str) -> None:
+        self.status, self.history = PageStatus(), [fragment]
+        self.titles: list[str] = []
+        settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
+        self.site = browser.Site(msgspec.json.encode(settings).decode(), self._receive)
+        self.task = asyncio.create_task(self.site.run())
+
+    @property
+    def cluster(self) -> PageClusterApp:
+        assert isinstance(self.site.app, PageClusterApp)
+        return self.site.app
+
+    def _receive(self, text: str) -> None:
+        message = json.loads(text)
+        if message["type"] == "status":
+            self.status = msgspec.convert(message["status"], PageStatus)
+            if self.titles[-1:] != [self.status.card.title]:
+                self.titles.append(self.status.card.title)
+        elif message["type"] == "location":
+            if not message["is_new"]:
+                self.history.pop()
+            self.history.append(message["text"])
+
+    def send(self, kind: str, text: str) -> None:
+        self.site.receive(json.dumps({"type": kind, "text": text}))
+
+    async def until(self, condition: Callable[[], object]) -> None:
+        async with asyncio.timeout(PATIENCE_S):
+            while not condition():
+                assert not self.task.done(), self.task.result()
+                await asyncio.sleep(0.02)
+
+    def offers(self, name: str) -> bool:
+        buttons = (button for group in self.status.groups for button in group.buttons)
+        return any(button.id == name and not button.disabled for button in buttons)
+
+    async def press(self, name: str) -> None:
+        await self.until(lambda: self.offers(name))
+        self.send("button", name)
+
+    def go_back(self) -> None:
+        self.history.pop()
+        self.send("navigate", self.history[-1])
+
+    async def play_until(self, seconds: float) -> None:
+        """Simulate as fast as possible, and then stop the time."""
+        app = self.cluster
+        app.source.paused, app.source.rewinding_to = True, START + round(seconds * SECOND)
+        await self.until(lambda: not app.source.rewinding_to and not app.feed.facts)
+
+    def shows(self, pattern: str, size: tuple[int, int]) -> bool:
+        frame = self.cluster.frame(self.cluster.displayed_scene(), *size)
+        return bool(re.search(pattern, " ".join((self.status.verdict, *frame.lines()[2:-2]))))
+
+
+@pytest.fixture(autouse=True)
+def outside_a_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (browser, tutorial):
+        monkeypatch.setattr(module, "PROGRESS_FILE", tmp_path / "completed.txt")
+    monkeypatch.setattr(tutorial, "load_lessons", lambda: (open_lessons(), ()))
+    monkeypatch.setattr(cluster_app, "configure_gc", lambda: None)
+
+
+@asynccontextmanager
+async def visiting(fragment: str = "") -> AsyncGenerator[Visit]:
+    visit = Visit(fragment)
+    try:
+        await visit.until(lambda: visit.status.live)
+        yield visit
+    finally:
+        # Only an app's failure ends the site's loop.
+        assert visit.site.app is not None
+        visit.site.app.failure = visit.site.app.failure or EOFError()
+        visit.site.app.is_replaced = True
+        with pytest.raises(EOFError):
+            await visit.task
+
+
+@pytest.mark.parametrize(("page", "fragment"), SCENARIOS, ids=[page for page, _ in SCENARIOS])
+async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: str) -> None:
+    async with visiting(fragment) as visit:
+        for seconds, promise in PROMISES[page].items():
+            await visit.play_until(seconds)
+            for size in SIZES:
+                await visit.until(partial(visit.shows, promise, size))
+
+
+@pytest.mark.parametrize("button", ["kill", "split"])
+async def test_the_first_fault_is_explained_stage_by_stage(
+    button: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(narration, "READING_S", 0.3)
+    monkeypatch.setattr(narration, "DETECTION_SPEED", 0.9)
+    async with visiting() as visit:
+        await visit.press(button)
+        await visit.until(lambda: "Hinted handoff" in visit.titles)
+        await visit.press("remedy")
+        await visit.until(lambda: "Converged" in visit.titles)
+        assert visit.titles[1:5] == ["Silent", "Suspect", "Dead", "Hinted handoff"]
+        assert visit.titles[-4:] == ["Rejoin", "Catch up", "Anti-entropy", "Converged"]
+        assert all(incident.ended for incident in visit.cluster.feed.view.incidents)
+        assert visit.offers("tutorial")
+        await visit.press(button)
+        await visit.until(lambda: visit.status.card == WELCOME)
+        assert visit.cluster.source.speed == 1
+
+
+async def test_skipping_the_explanation_restores_the_speed() -> None:
+    async with visiting() as visit:
+        await visit.press("kill")
+        await visit.until(lambda: visit.cluster.source.speed < 1)
+        await visit.press("skip")
+        await visit.press("split")
+        await visit.until(lambda: not visit.offers("split"))
+        assert (visit.status.card, visit.cluster.source.speed) == (WELCOME, 1)
+
+
+async def test_the_tutorial_opens_the_first_unfinished_lesson_and_back_returns() -> None:
+    async with visiting("#seed=2") as visit:
+        tutorial.PROGRESS_FILE.write_text("1-saved\n")
+        await visit.press("tutorial")
+        await visit.until(lambda: visit.status.card.caption.startswith("Lesson 2 · step 1"))
+        visit.send("button", "list")
+        await visit.until(lambda: visit.status.mode == "list")
+        assert visit.history == ["seed=2", "lesson=2", "lessons"]
+        visit.go_back()
+        await visit.until(lambda: visit.status.mode == "tutorial")
+        visit.go_back()
+        await visit.until(lambda: visit.status.mode == "cluster")
+        assert (visit.history, visit.cluster.source.setup.seed) == (["seed=2"], 2)
