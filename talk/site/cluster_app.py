@@ -20,6 +20,7 @@ from cluster.sim.interactive.links import (
 from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
 from talk.site.bridge import LocalSimulation
 from talk.site.content import (
+    Card,
     PageButton,
     PageStatus,
     button_groups,
@@ -46,8 +47,8 @@ LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
 WELCOME: Final = plain_card(
     "Break this database",
-    "Each node is a simulated server that keeps copies of some of the data. "
-    "Stop one, and watch what the others do.",
+    "Each box is a simulated server, called a node. Stop one, and watch what the others do.",
+    "The ring is the data, in 64 parts. A node marked 41/64 has copies of 41 parts.",
 )
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
@@ -159,11 +160,19 @@ class PageClusterApp(PageApp):
             docked = ("run",) if scene.stepping.state.messages else ("write", "run")
             main = [PageButton(offer.id, offer.label) for offer in offers if offer.id in docked]
         else:
-            card = WELCOME if self.narration is None else self.narration.card()
+            card = self._card()
             main = self._main_buttons(offers)
         main_ids = {button.id for button in main}
         groups = button_groups(offer for offer in offers if offer.id not in main_ids)
         return replace(status, card=card, groups=(*groups, main_buttons(*main)))
+
+    def _card(self) -> Card:
+        if self.narration is not None:
+            return self.narration.card()
+        has_ring = self.source.setup.architecture == DEFAULT_SETUP.architecture
+        if has_ring and self.state.selection.screen == "home":
+            return WELCOME
+        return plain_card(WELCOME.title, "Select a node to see what you can do to it.")
 
     def _main_buttons(self, offers: list[Offer]) -> list[PageButton]:
         narration = self.narration
