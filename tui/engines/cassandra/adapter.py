@@ -28,7 +28,6 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
 from tui.engines.cassandra.connection import Credentials
-from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
@@ -81,7 +80,6 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._names = NodeNames()
         self._estimator = LivenessEstimator()
         self._recovery = RepairTracker()
-        self._delivery = DeliveryTracker()
         self._state: ClusterState | None = None
         self._addresses: dict[NodeId, Address] = {}
         """The client address of each current or former member. A replaced node disappears from
@@ -170,11 +168,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return (
-            collect_health_evidence(self._state, self._delivery, self._access.user)
-            if self._state
-            else None
-        )
+        return collect_health_evidence(self._state, self._access.user) if self._state else None
 
     def _rebuild_cluster_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""
@@ -200,7 +194,6 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
-        self._delivery.update(state.compared)
         self._poll_unhealthy_nodes_fully(state)
         return state
 
@@ -238,7 +231,6 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
         measuring = poll.unsettled or state.has_pending_estimate or is_waiting
-        measuring |= self._delivery.is_measuring
         return replace(
             poll,
             unsettled=measuring,

@@ -247,9 +247,6 @@ class CassandraClient:
             at,
             bool(self._conditions),
             self._drops.update(inbound_rows, at),
-            received={
-                name_of(r.address, r.port): r.received_count for r in inbound_rows if r.address
-            },
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

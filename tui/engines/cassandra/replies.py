@@ -124,9 +124,6 @@ class InternodeOutboundRow(Struct, frozen=True):
 
 class InternodeInboundRow(Struct, frozen=True):
     expired_count: int
-    address: str = ""
-    port: int = 0
-    received_count: int = 0
     """Number of messages from one peer that the node dropped, because their timeout had passed."""
 
 
@@ -311,8 +308,6 @@ class NodeReport(Struct, frozen=True):
     """Whether the node was asked only about itself. It then lists no other members or owners."""
     drops: bool | None = False
     """Whether the node keeps dropping messages from its peers, or None if that isn't known yet."""
-    received: dict[NodeId, int] = {}
-    """Number of messages that the node has received from each peer."""
 
     @property
     def name(self) -> NodeId:

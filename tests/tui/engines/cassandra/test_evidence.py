@@ -8,7 +8,6 @@ pytest.importorskip("cassandra")
 
 from tests.tui.engines.cassandra.scenarios import LOCAL, N1, N2, N3, N4, N7, SETTINGS, rows, start
 from tests.tui.engines.scenario import Session
-from tui.engines.cassandra.delivery import DeliveryTracker, LinkDelivery, MessageCounts
 from tui.engines.cassandra.evidence import collect_health_evidence
 from tui.status.state.requirements import fault_tolerance, replicas_in_state
 
@@ -44,17 +43,5 @@ async def test_the_default_role_logs_in_at_quorum(session: Session) -> None:
         tables[SETTINGS].append({"name": "auth_read_consistency_level", "value": "ONE"})
     await cluster.look()
     for user, is_fragile in (("monitor", False), ("cassandra", True)):
-        evidence = collect_health_evidence(cluster._adapter._state, DeliveryTracker(), user)
+        evidence = collect_health_evidence(cluster._adapter._state, user)
         assert bool(fault_tolerance(evidence).single_points) == is_fragile
-
-
-@pytest.mark.parametrize(
-    ("arriving", "skew_us", "expected"),
-    [(100, 0, "current"), (90, 0, "current"), (10, 0, "behind"), (10, 2_000_000, "unknown")],
-)
-def test_a_node_is_behind_if_its_messages_keep_missing(arriving, skew_us, expected) -> None:
-    link = LinkDelivery(MessageCounts(5_000, 0, 0, skew_us))
-    for second in range(8):
-        at = second * 1_000_000
-        link.update(MessageCounts(5_000 + 100 * second, at, arriving * second, at + skew_us))
-    assert link.state == expected
