@@ -82,19 +82,34 @@ def notable_name(view: ClusterView, now: int, filter_text: str) -> ProcessName |
 
 def _find_notable_name(view: ClusterView, now: int, filter_text: str) -> ProcessName | None:
     application, fault_at = view.application, latest_fault_time(view)
-    names = sorted(list_named_processes(view, now).duplicates)
+    receivers = _rank_receivers(view, fault_at)
+    groups = [sorted(list_named_processes(view, now).duplicates)]
     if application.loss is not None and application.loss.ended >= fault_at:
-        names += [end.life.name for end in ends_during_loss(view)]
+        groups.append([end.life.name for end in ends_during_loss(view)])
     if fault_at:
-        names += [end.life.name for end in ends_since(view, fault_at) if not end.is_normal]
-    receivers: set[tuple[bool, ProcessName]] = set()
-    for tracked in application.messages.values():
-        receiver = tracked.message.receiver
-        is_affected = bool(tracked.problem) and tracked.message.at >= fault_at
-        receivers.add((not is_affected, (receiver.registry, receiver.name)))
-    names += [name for _, name in sorted(receivers)]
+        groups.append([end.life.name for end in ends_since(view, fault_at) if not end.is_normal])
+    groups.append(list(receivers))
     matching = set(followable_names(view, now, filter_text))
-    return next((name for name in names if name in matching), None)
+    for group in groups:
+        if names := [name for name in group if name in matching]:
+            return min(names, key=lambda name: receivers.get(name, len(receivers)))
+    return None
+
+
+def _rank_receivers(view: ClusterView, fault_at: int) -> dict[ProcessName, int]:
+    """Rank the receivers that a fault affected first, and then those of calls.
+
+    Rates aren't used, because the story would switch between names with similar traffic.
+    """
+    entries: set[tuple[bool, bool, ProcessName]] = set()
+    for tracked in view.application.messages.values():
+        message, receiver = tracked.message, tracked.message.receiver
+        is_affected = bool(tracked.problem) and message.at >= fault_at
+        entries.add((not is_affected, message.kind != "call", (receiver.registry, receiver.name)))
+    ranks: dict[ProcessName, int] = {}
+    for _, _, name in sorted(entries):
+        ranks.setdefault(name, len(ranks))
+    return ranks
 
 
 def followed_name(

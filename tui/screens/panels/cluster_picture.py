@@ -421,7 +421,7 @@ def health_legend_entries(
         ]
         if health.divided:
             texts[0] = ("on one side", "are stored on one side only")
-            texts[1] = ("degraded", "are divided or lack a replica")
+            texts[1] = ("degraded", "are degraded, but a side has a quorum")
             texts[2] = (f"{few} per side", f"have {few} up on each side")
         if started_empty:  # The owners of such partitions are up.
             texts[2] = ("lack data", "lack their data or a quorum")

@@ -30,6 +30,7 @@ from tui.screens.panels.ring_state import ring_state
 from tui.status.health.incidents import down_since_first_poll, reopen_if_diverged
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
+from tui.status.state.client_writes import read_back_result
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state, poll_interval_us, traits_of
 from tui.status.text.external_systems import with_operator_advice
@@ -166,12 +167,16 @@ def is_total_outage(scene: Scene) -> bool:
 
 
 def recent_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display, but only if it is ongoing or ended recently. Otherwise,
-    return None.
+    """Return the incident to display, but only if it is ongoing, ended recently, or the writes of
+    a workload haven't been read back. Otherwise, return None.
     """
     incident = None if is_total_outage(scene) else displayed_incident(scene)
-    if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
+    if incident is None:
         return None
+    if incident.ended and scene.now - incident.ended >= RECENT_US:
+        read_back = read_back_result(scene.view)
+        if read_back is None or read_back.state == "passed":
+            return None
     return incident_unless_superseded(scene, incident)
 
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
+
+from cluster.messages import KINDS
 
 
 class MessageLabels(NamedTuple):
@@ -85,12 +88,14 @@ _TERMS: Final[dict[str, MessageLabels]] = {
     "vote": _reply_labels("vote", "Election", "{source} responds to the vote request of {target}."),
 }
 # fmt: on
+_CLASS_NAMES: Final = {kind: message_type.__name__ for message_type, kind in KINDS.items()}
 
 
 def labels_for_message_kind(kind: str) -> MessageLabels:
-    """Return the labels and the explanation that diagrams show for a kind of message. An unknown
-    kind is labelled with its own name.
+    """Return the labels and the explanation that diagrams show for a kind of message. A kind without
+    an entry is labelled with the words of its class name, or else with its own name.
     """
-    return _TERMS.get(kind) or MessageLabels(
-        (kind, kind[:4]), "Message", ("{source} sends a message to {target}.",)
-    )
+    if kind in _TERMS:
+        return _TERMS[kind]
+    label = re.sub(r"(?<=.)(?=[A-Z])", " ", _CLASS_NAMES.get(kind, kind)).lower()
+    return MessageLabels((label, label[:4]), "Message", ("{source} sends a message to {target}.",))

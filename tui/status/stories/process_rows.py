@@ -61,7 +61,7 @@ def exchange_rows(
     tracked: TrackedMessage, reply: TrackedMessage | None, text_of: MessageText
 ) -> list[SequenceRow]:
     """Return the rows of a message and of its reply."""
-    if tracked.abandoned_at and reply is not None and reply.delivery in ("held", "lost"):
+    if reply is not None and _ended_without_reply(tracked, reply):
         tracked = replace(tracked, answer="unanswered", reply_id=0)
     rows = [message_row(tracked, text_of)]
     if reply is not None:
@@ -70,6 +70,14 @@ def exchange_rows(
             row = replace(row, role="warn")
         rows.append(row)
     return rows
+
+
+def _ended_without_reply(call: TrackedMessage, response: TrackedMessage) -> bool:
+    if not call.abandoned_at:
+        return False
+    if response.message.kind == "down" and call.answer == "unanswered":
+        return True
+    return response.delivery in ("held", "lost")
 
 
 def _content_labels(message: ProcessMessage, text: str) -> list[str]:

@@ -83,7 +83,7 @@ def process_story(view: ClusterView, name: ProcessName, text_of: MessageText) ->
 
     steps = _message_steps(view, rank, text_of)
     fault_at = latest_fault_time(view)
-    events = [*_start_steps(view, lives, ends), *_end_steps(lives, ends, text_of)]
+    events = [*_start_steps(view, lives, ends), *_end_steps(view, lives, ends, text_of)]
     events += _name_exchange_steps(view, ends, text_of)
     for step in events:
         is_earlier = step.rows[0].fact.at < fault_at
@@ -171,14 +171,16 @@ def _start_steps(
 
 
 def _end_steps(
-    lives: list[ProcessLife], ends: list[ProcessEnd], text_of: MessageText
+    view: ClusterView, lives: list[ProcessLife], ends: list[ProcessEnd], text_of: MessageText
 ) -> Iterator[StoryStep]:
     for life in lives:
         if life.exit_signal is not None:
             yield StoryStep(_ESSENTIAL, [message_row(life.exit_signal, text_of)])
     for end in ends:
         yield StoryStep(_ESSENTIAL, [end_row(end)])
-        if (report := end.life.exit_report) is not None:
+        report = end.life.exit_report
+        # A `DOWN` that ended a call is drawn with that call.
+        if report is not None and report.message.call_id not in view.application.messages:
             rank = _ROUTINE + _PENALTY if end.signal else _CONTEXT
             yield StoryStep(rank, [message_row(report, text_of)])
 

@@ -21,7 +21,12 @@ from tests.tui.observed_application import (
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.names import Action, ScreenName
-from tui.screens.observed.following import TRAFFIC_TARGET, displayed_story, matching_traffic
+from tui.screens.observed.following import (
+    TRAFFIC_TARGET,
+    displayed_story,
+    followed_in,
+    matching_traffic,
+)
 from tui.screens.observed.process_tags import name_counts, process_badges
 from tui.screens.registry import paint_screen
 from tui.status.stories.process_story import fit_story
@@ -169,3 +174,29 @@ def test_long_and_wide_text_stays_inside_every_size(size: tuple[int, int]) -> No
         frame = paint_screen(screen, scene, *size)
         assert_known_roles(frame)
         assert max(map(text_width, frame.lines())) <= size[0]
+
+
+@pytest.mark.wording
+def test_a_call_that_ends_with_down_has_no_reply_and_one_down() -> None:
+    app = ObservedApplication()
+    call = app.send("call", CLIENT, CART, ":add")
+    app.send("down", CART, CLIENT, ":badarg", call_id=call.id)
+    app.update(call, "unanswered")
+    app.list_names(STOCK)
+    labels = [row.labels[0] for row in fit_story(displayed_story(app.scene()).steps, 20)]
+    assert sum("no reply" in label for label in labels) == 1
+    assert sum("DOWN" in label for label in labels) == 1
+
+
+def test_a_called_process_is_followed_before_one_that_only_listens() -> None:
+    app = ObservedApplication()
+    app.send("send", CLIENT, CART, ":tick")
+    app.call(STOCK)
+    assert followed_in(app.scene()) == (":global", ":stock")
+
+
+def test_a_called_duplicate_is_followed_before_an_idle_one() -> None:
+    app = ObservedApplication()
+    app.call(STOCK)
+    app.list_names(CART, SECOND_CART, STOCK, replace(STOCK, node=N1))
+    assert followed_in(app.scene()) == (":global", ":stock")

@@ -11,6 +11,7 @@ from cluster.values.writes import NodeWrites
 from tests.tui.story import END, QUIET, view_at
 from tui.fold.fold import fold
 from tui.scene import Scene
+from tui.screens.panels.stages import RECENT_US, recent_incident
 from tui.screens.recovery.screen import paint
 from tui.status.health.findings import assess_health
 from tui.view.model import LAB, ClusterView
@@ -61,3 +62,10 @@ def test_verdict_and_panel_name_the_node_that_lacks_writes(state: str) -> None:
     rows = screen(view, 80, 24).splitlines()
     assert f"{state} on n3" in rows[1]
     assert any("Clients" in row and f"{state} on n3" in row for row in rows)
+
+
+def test_stages_stay_on_the_overview_until_an_audit_passes() -> None:
+    later = END + RECENT_US
+    assert recent_incident(Scene(with_workload(END), later))
+    assert recent_incident(Scene(with_workload(END, replace(PASSED, lost=5)), later))
+    assert recent_incident(Scene(with_workload(END, PASSED), later)) is None
