@@ -2,6 +2,7 @@
 
 In the template, a line `@ FILE NAME TEST_FILE TEST` stands for the source of one function and a link
 to the test of its rule. A function or a test that no longer exists fails the generation.
+The tests are copied to a page of their own, because the site and the package have no test files.
 """
 
 from __future__ import annotations
@@ -15,11 +16,25 @@ from tests.docs.markdown import fenced, page
 
 ROOT = Path(__file__).parents[2]
 TEMPLATE = Path(__file__).with_suffix(".txt")
+EXCERPT = re.compile(r"(?m)^@ (.+)$")
 
 
 def render() -> str:
-    text = re.sub(r"(?m)^@ (.+)$", _excerpt, TEMPLATE.read_text("utf-8"))
+    text = EXCERPT.sub(_excerpt, TEMPLATE.read_text("utf-8"))
     return page("Read the code", text)
+
+
+def render_tests() -> str:
+    sections = {}
+    for line in EXCERPT.findall(TEMPLATE.read_text("utf-8")):
+        _, _, path, test = line.split()
+        source = fenced(source_of(path, test), "python")
+        sections[test] = f"## `{test}`\n\nFrom [`{path}`](../../{path}):\n\n{source}"
+    introduction = (
+        "These tests check the functions in [Read the code](../guide/read-the-code.md). "
+        "Their helpers and parameters are in the repository."
+    )
+    return page("Tests of the core's rules", introduction, *sections.values())
 
 
 def source_of(path: str, dotted_name: str) -> str:
@@ -36,9 +51,8 @@ def source_of(path: str, dotted_name: str) -> str:
 
 def _excerpt(line: re.Match[str]) -> str:
     path, name, test_path, test = line[1].split()
-    source_of(test_path, test)
     return (
         f"{fenced(source_of(path, name), 'python')}\n\n"
         f"- Source: `{name}` in [`{path}`](../../{path})\n"
-        f"- Test: `{test}` in [`{test_path}`](../../{test_path})"
+        f"- Test: [`{test}`](../reference/rule-tests.md#{test}) in `{test_path}`"
     )

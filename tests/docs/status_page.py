@@ -68,7 +68,7 @@ A command that runs until it is interrupted, such as `status --watch`, exits wit
 
 A *finding* is one conclusion about the health of a cluster. Each finding has a reason code, which is the
 `word` field in JSON and `Finding.code` in Python. masterless clusters and external systems use the same codes.
-A [subcode](subcodes.md) distinguishes the findings that share a code.
+<a id="subcodes"></a>A [subcode](subcodes.md) distinguishes the findings that share a code.
 
 ### Alarms
 

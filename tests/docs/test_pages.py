@@ -10,6 +10,7 @@ import pytest
 
 import masterless
 from tests.docs.code_tour import source_of
+from tests.docs.markdown import anchor
 from tui.cli.manual_pages import ALIASES, page_files, parse_index
 
 ROOT = Path(__file__).parents[2]
@@ -84,3 +85,15 @@ def test_pictures_are_used_and_small() -> None:
         assert f"images/{picture.name})" in text, picture.name
         is_animated = "<animate" in picture.read_text("utf-8")
         assert picture.stat().st_size < (900_000 if is_animated else 100_000), picture.name
+
+
+def test_released_addresses_still_exist() -> None:
+    """Each line of the list has a page and its anchors. A removed heading needs an `<a id>`."""
+    missing = []
+    for line in Path(__file__).with_name("released_anchors.txt").read_text("utf-8").splitlines():
+        page, *released = line.split()
+        text = (ROOT / page).read_text("utf-8")
+        present = {anchor(heading) for heading in re.findall(r"(?m)^#+ (.+)", text)}
+        present.update(re.findall(r'<a id="([^"]+)"', text))
+        missing += [f"{page}#{name}" for name in released if name not in present]
+    assert missing == []

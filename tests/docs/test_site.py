@@ -87,3 +87,12 @@ def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr("talk.site.manual.find_spec", lambda _name: None)
     with pytest.raises(CommandError, match="zensical"):
         build_pages(tmp_path)
+
+
+def test_each_excerpt_of_the_code_tour_links_to_its_test_on_the_site() -> None:
+    name = "guide/read-the-code.md"
+    tour = adapt_for_site((DOCS / name).read_text("utf-8"), name)
+    links = re.findall(r"- Test: \[`(\w+)`\]\(([^#]+)#\1\)", tour)
+    assert len(links) == tour.count("- Source:") > 0
+    for test, page in links:
+        assert f"def {test}(" in (DOCS / "guide" / page).read_text("utf-8")
