@@ -80,7 +80,9 @@ class Navigator:
         slide = director.deck.slides[slide_index]
         is_behind = is_in_main_sequence(slide) and slide_index <= director.main_index
         has_picture = slide_index in self._pictures or slide.is_static
-        if slide_index == director.place or (is_behind and has_picture):
+        picture = self._pictures.get(slide_index)
+        is_finished = is_in_main_sequence(slide) and picture is not None and picture.is_complete
+        if slide_index == director.place or is_finished or (is_behind and has_picture):
             self._look_back(slide_index)
         else:
             self._open(slide_index)

@@ -157,3 +157,15 @@ async def test_only_a_recent_and_intact_bookmark_of_an_ended_talk_is_offered(
     for unusable in (text[:-2], text.replace("Two", "Deleted"), still_running):
         path.write_text(unusable)
         assert Bookmark(deck).resume_point is None
+
+
+async def test_finished_slide_keeps_its_result_after_an_earlier_slide_runs(
+    speaker: Speaker,
+) -> None:
+    await speaker.press("3 forward space 2 forward")
+    renewed = speaker.talk.renewed
+    assert await speaker.press("3 forward") == 3
+    assert speaker.talk.renewed == renewed
+    assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
+    assert await speaker.press("space") == 4
+    assert speaker.talk.past_slide is None
