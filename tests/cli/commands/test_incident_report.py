@@ -92,3 +92,8 @@ def test_unusable_argument_is_an_error(argument, status, capsys) -> None:
     output = capsys.readouterr()
     assert not output.out
     assert "secret" not in output.err
+
+
+def test_each_cause_follows_the_impact_that_it_explains() -> None:
+    history = read_history(PolledTimeline(None, None, FULL, None))
+    assert f"- {FULL.impact}: {FULL.cause}" in incident_report(history, [])

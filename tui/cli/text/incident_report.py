@@ -96,8 +96,11 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
 
     causes = [_failure_text(each) for each in episode.failures[:CAUSES_MAX]]
-    explained = dict.fromkeys(i.cause for i in sorted(episode.impacts, key=worst_first) if i.cause)
-    causes += list(explained)[:CAUSES_MAX]
+    explained: dict[str, str] = {}
+    for impact in sorted(episode.impacts, key=worst_first):
+        if impact.cause:  # A cause such as "its disk is full" needs its subject.
+            explained.setdefault(impact.cause, f"{impact.impact}: {impact.cause}")
+    causes += list(explained.values())[:CAUSES_MAX]
     yield from ("", "### Observed cause", "")
     yield from (f"- {_escape(cause)}" for cause in dict.fromkeys(causes or ["None was observed."]))
 
