@@ -74,7 +74,7 @@ def _format_outage_prediction(prediction: PredictionStatus | None) -> list[str]:
         )
         needs = f"each range needs {counted(each.needed, 'owner')}"
         if each.ranges is None:
-            needs = f"it needs {counted(each.needed, 'node')}, and {len(each.remaining) or 'none'} would remain"
+            needs = f"that requires {counted(each.needed, 'node')}, and {len(each.remaining) or 'none'} would remain"
         lines.append(f"{label}: {each.text}; {needs}.")
     lines += dict.fromkeys(f"{note}." for each in prediction.failures for note in each.notes)
     lines += [f"A failover would briefly interrupt {each}." for each in prediction.failovers]

@@ -152,15 +152,15 @@ class PolledNodeBuilder:
         lag_rows = replication_rows(own, shard, offsets, names, backlog)
         if "commands" in rates:
             details.append(("commands", f"{rates['commands']:,.0f}/s"))
+        # `status` shows only the first rows. For a master, the rows about lag are warnings.
+        details = details + lag_rows if own.master else lag_rows + details
         if "used_memory" in info:
             details.append(("data", f"{int_or_zero(info['used_memory']) / 1e6:,.1f} MB"))
         if info.get("availability_zone"):  # Only Valkey reports this.
             details.append(("zone", info["availability_zone"]))
         if "messages" in rates:
             details.append(("bus messages", f"{rates['messages']:,.0f}/s"))
-        # For a master, the rows about lag are warnings, so they come first.
-        rows = details + lag_rows if own.master else lag_rows + details
-        return rows + bus_queue_rows(server.bus_queues, names)
+        return details + bus_queue_rows(server.bus_queues, names)
 
     def _replication_offset_of(
         self, node_id: str, observer: RedisServer

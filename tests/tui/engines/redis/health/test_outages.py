@@ -361,3 +361,11 @@ async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
         "queries-refused/address-taken-takeover-empty", "c05d7c4a", "0-5460", must_start="c05d7c4a"
     )
     assert "r23605" in seen.diagnosis()
+
+
+async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_details() -> None:
+    seen = await outages.recording.last("linkdown")
+    replicas = [list(node.says) for node in seen.status.nodes if "replica of" in node.says]
+    assert replicas
+    for labels in replicas:
+        assert labels.index("behind its master") < labels.index("data")
