@@ -91,6 +91,11 @@ async def test_only_listed_member_that_hangs_is_a_timeout() -> None:
     assert seen.failure.kind == "timeout"
 
 
+async def test_total_outage_with_a_late_member_is_polled_again() -> None:
+    seen = await scenarios.all_fail.last()
+    assert seen.poll.unsettled
+
+
 async def test_stopped_members_are_to_be_started_when_none_responds() -> None:
     seen = await scenarios.all_fail.last()
     seen.expect("queries-refused/all-silent", "n1 n2 n3")
