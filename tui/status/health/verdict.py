@@ -322,7 +322,7 @@ class _Layout(NamedTuple):
         for sentence in wordings:
             if form.fits_in_line([sentence]):
                 return sentence
-        for text in filter(None, (finding.short, finding.impact, _SHORTEST.get(entry.rule.state))):
+        for text in filter(None, (finding.short, finding.impact, _shortest_text(entry))):
             bare = _Sentence(entry, text + form.end)
             wordings.append(self._labelled(bare))
         for sentence in wordings:
@@ -350,6 +350,13 @@ class _Layout(NamedTuple):
         else:
             text = long_text(finding)
         return _Sentence(entry, text + form.end)
+
+
+def _shortest_text(entry: Entry) -> str:
+    """Return the sentence for a line that has no room for a finding, or an empty string."""
+    if entry.finding.code == "nodes-serve":
+        return "The cluster is serving"
+    return _SHORTEST.get(entry.rule.state, "")
 
 
 def _words(sentences: list[_Sentence]) -> set[str]:

@@ -109,7 +109,7 @@ def audit_findings(audit: WritesAudited, ended_processes: str = "") -> list[Find
         findings.append(
             Finding(
                 problem.code,
-                f"{share} acknowledged writes {outcome}",
+                f"{share} audited writes {outcome}",
                 cause,
                 short=f"{share} writes {outcome}",
                 link="recovery",
