@@ -28,6 +28,10 @@ _HTML_TAGS: Final = re.compile(
     "|pre|s|section|small|span|strong|sub|summary|sup|table|tbody|td|th|thead|tr|u|ul|video"
 )
 """Names of the tags that are dropped. Other text in angle brackets, such as `<T>`, is displayed."""
+_BREAKING_TAGS: Final = re.compile(
+    "center|details|div|figcaption|figure|h[1-6]|li|ol|p|pre|section|summary|table|td|th|tr|ul"
+)
+"""Names of the tags that separate the text before them from the text after them."""
 
 
 class RawHtml(NamedTuple):
@@ -97,6 +101,8 @@ class InlineText:
 
     def _add_html(self, html: str, style: Style, url: str) -> None:
         name = tag[1].lower() if (tag := _TAG.match(html)) else ""
+        if _BREAKING_TAGS.fullmatch(name):
+            self._spans.append([])
         if html.startswith("<!--"):
             self.comments.append(RawHtml(html, self._line))
         elif name == "br":

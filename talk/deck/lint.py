@@ -52,8 +52,14 @@ diagram.
 """
 WORDS_PER_SECOND: Final = 140 / 60
 """Assumed speaking rate in words per second. A typical speaker says 130 to 150 words per minute."""
-_KEY_PRESS: Final = re.compile(r"(?:^|\s+)\[(?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?\]")
-"""Pattern for a key press in speaker notes, such as `[Space]` or `[Space: kill n3]`."""
+_KEY_PRESS: Final = re.compile(
+    r"(?:^|\s+)\[(?:Space|Enter|Esc|Tab)(?::[^][]*)?\]"
+    r"|(?:^|(?<=[.!?\"”)\]])\s+)\[[\w?](?::[^][]*)?\]"
+)
+"""Pattern for a key press in speaker notes, such as `[Space]` or `[Space: kill n3]`.
+
+A single character is a key only between sentences. Within one, `[1]` is a citation or a list.
+"""
 _DIRECTION: Final = re.compile(r"(?:^|(?<=[.!?\"”])\s+)\([A-Z][^()]*[.!?\"”]\)")
 """Pattern for a stage direction: whole sentences in parentheses."""
 AGREEMENT: Final = ("views", "rings")

@@ -20,6 +20,18 @@ def test_comments_of_a_marp_deck_are_notes_unless_they_are_directives() -> None:
     assert [warning.line for warning in deck.warnings] == [6, 12]
 
 
+@pytest.mark.parametrize(
+    "html",
+    [
+        "<table><tr><td>1</td><td>23</td></tr></table>",
+        "<ul><li>1<li>2<b>3</b></ul>",
+        "<details><summary>1</summary>23</details>",
+    ],
+)
+def test_text_of_adjacent_html_blocks_stays_apart(html: str) -> None:
+    assert " ".join(displayed(html)).split() == ["1", "23"]
+
+
 def test_background_image_leaves_no_text_on_the_slide() -> None:
     assert displayed(f"{MARP}![bg opacity](ring.png)\n") == displayed(MARP)
 

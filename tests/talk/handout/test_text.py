@@ -51,6 +51,11 @@ def test_links_urls_and_footnote_marks_are_clickable() -> None:
     assert texts(root, "p[@id='note-1-e']") == ["[e] f"]
 
 
+def test_notes_keep_citations_and_lists() -> None:
+    notes = "Dynamo [1] returns [x] or [w: 2]."
+    assert strip_stage_directions(f"{notes} [3] [Space] [N]") == notes
+
+
 def test_notes_omit_key_presses() -> None:
     notes = strip_stage_directions("Call `f[0]`. [Space: kill n3] Wait.\n\n[Space]\n\nDone.")
     assert notes_html(notes) == "<p>Call <code>f[0]</code>. Wait.</p><p>Done.</p>"
