@@ -30,6 +30,8 @@ _BYTES_MAX: Final = 65_536
 
 class _Position(Struct, frozen=True):
     slide_name: str
+    slide_index: Annotated[int, Meta(ge=0)]
+    """The index to resume at if no slide has that name any more."""
     elapsed_s: Annotated[int, Meta(ge=0, le=10**9)]
     pid: Annotated[int, Meta(gt=0, lt=2**31)]
     token: Annotated[str, Meta(pattern=r"^([a-z0-9-]{14})?$")]
@@ -46,13 +48,15 @@ class Bookmark:
         self._path: Path | None = None
         self._saved: tuple[int, int] | None = None
         name = sha256(os.fsencode(os.path.realpath(deck.path))).hexdigest()[:16]
-        # A user without a home directory causes RuntimeError, and a deleted slide ValueError.
+        # A user without a home directory causes RuntimeError.
         with suppress(OSError, RuntimeError, ValueError, *UNDECODABLE):
             self._path = user_state_path("masterless") / "talks" / f"{name}.json"
             position = msgspec.json.decode(read_file(self._path, _BYTES_MAX), type=_Position)
             age_s = clock.now() / 1e6 - self._path.stat().st_mtime
-            if age_s < AGE_MAX_S and not _is_running(position.pid):
-                slide_index = slide_names(deck.slides).index(position.slide_name)
+            names, slide_index = slide_names(deck.slides), position.slide_index
+            if position.slide_name in names:
+                slide_index = names.index(position.slide_name)
+            if slide_index < len(names) and age_s < AGE_MAX_S and not _is_running(position.pid):
                 self.resume_point = ResumePoint(slide_index, position.elapsed_s)
                 self.token = position.token
 
@@ -64,7 +68,7 @@ class Bookmark:
             return
         self._saved = (place, elapsed_s)
         name = slide_names(app.performance.deck.slides)[place]
-        position = _Position(name, elapsed_s, os.getpid(), self.token)
+        position = _Position(name, place, elapsed_s, os.getpid(), self.token)
         with suppress(OSError):
             self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._path.touch(mode=0o600)

@@ -125,19 +125,44 @@ async def test_edited_deck_keeps_the_displayed_picture(speaker: Speaker) -> None
     assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
 
 
-@pytest.mark.parametrize(
-    ("keys", "slide", "elapsed_s"), [("resume", 3, 75), ("space resume", 2, 0)]
-)
-async def test_talk_offers_to_resume_after_a_crash(
-    speaker: Speaker, keys: str, slide: int, elapsed_s: int
+async def test_node_number_at_the_wrong_step_does_not_leave_the_demonstration(
+    speaker: Speaker,
 ) -> None:
+    assert await speaker.press("space space 4 space") == 2
+    assert speaker.app.slide_scene().notice
+    assert await speaker.press("4 forward") == 4
+
+
+async def test_new_talk_keeps_its_own_timer_and_ends_the_offer(speaker: Speaker) -> None:
+    await speaker.press("space space")
+    speaker.now_s += 75
+    await speaker.press("space")
+    second = Speaker()
+    await second.press("space space space")
+    second.now_s += 31
+    assert (await second.press("close resume"), second.app.elapsed_s) == (3, 31)
+    assert not second.app.slide_scene().notice
+    await second.talk.stop()
+
+
+async def test_slide_that_was_renamed_after_a_crash_is_offered(speaker: Speaker) -> None:
+    await speaker.press("space")
+    assert Bookmark(read(TEXT.replace("Two", "Renamed"))).resume_point == ResumePoint(1, 0)
+    assert Bookmark(read("Title")).resume_point is None
+
+
+@pytest.mark.parametrize(
+    "keys",
+    ["resume", "3 forward", "space resume", "space backward resume", "space " * 5 + "resume"],
+)
+async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) -> None:
     await speaker.press("space space")
     speaker.now_s += 75
     await speaker.press("space")
     second = Speaker()
     await second.press("close")
     assert "1:15" in second.app.slide_scene().notice
-    assert (await second.press(keys), second.app.elapsed_s) == (slide, elapsed_s)
+    assert (await second.press(keys), second.app.elapsed_s) == (3, 75)
     assert not second.app.slide_scene().notice
     await second.talk.stop()
 
@@ -154,7 +179,7 @@ async def test_only_a_recent_and_intact_bookmark_of_an_ended_talk_is_offered(
     assert Bookmark(deck).resume_point is None
     text = path.read_text()
     still_running = text.replace(str(os.getpid()), str(os.getppid()))
-    for unusable in (text[:-2], text.replace("Two", "Deleted"), still_running):
+    for unusable in (text[:-2], "", "[]", still_running):
         path.write_text(unusable)
         assert Bookmark(deck).resume_point is None
 
