@@ -464,7 +464,7 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
             await app.films.stop()  # Stop the workers even if the app crashed.
             await performance.stop()
     if app.has_quit:
-        bookmark.remove()
+        bookmark.on_quit(app)
     return status
 
 

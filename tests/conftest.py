@@ -9,6 +9,7 @@ from __future__ import annotations
 import gc
 import signal
 from collections.abc import Iterator
+from itertools import count
 
 import pytest
 from hypothesis import given, settings, strategies
@@ -16,6 +17,7 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadGroupScheduling
 
+TEST_NUMBERS = count()
 SEEDS_QUICK = 2
 """Number of values of a `seed` parameter that run by default. Later values are marked as slow."""
 SHARED_SCENARIOS = (
@@ -44,11 +46,13 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-@pytest.fixture(autouse=True, scope="session")
+@pytest.fixture(autouse=True)
 def private_state_directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Keep the files that interrupted programs save out of the user's state directory."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
+        patch.setenv(
+            "XDG_STATE_HOME", str(tmp_path_factory.getbasetemp() / f"state-{next(TEST_NUMBERS)}")
+        )
         yield
 
 

@@ -1,6 +1,7 @@
 """The position of a running talk, which is kept in the user's state directory in case of a crash.
 
-Quitting the talk removes the file. If the file can't be read or written, the talk runs without it.
+Quitting a finished talk removes the file.
+If the file can't be read or written, the talk runs without it.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from platformdirs import user_state_path
 from cluster.input_limits import read_file
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
-from talk.deck.model import Deck
+from talk.deck.model import Deck, is_in_main_sequence
 from talk.stage.app import ResumePoint, StageApp
 from talk.stage.rehearsal_format import slide_names
 from tui.dashboard.saving import overwrite_text_file
@@ -74,10 +75,15 @@ class Bookmark:
             self._path.touch(mode=0o600)
             overwrite_text_file(self._path, msgspec.json.encode(position).decode())
 
-    def remove(self) -> None:
+    def on_quit(self, app: StageApp) -> None:
+        """Discard the token, but keep the position of an unfinished talk, in case of a wrong key."""
         if self._path is not None:
             with suppress(OSError):
                 self._path.unlink()
+        remaining = app.performance.deck.slides[app.performance.director.place + 1 :]
+        if any(map(is_in_main_sequence, remaining)):
+            self.token, self._saved = "", None
+            self.update(app)
 
 
 def _is_running(pid: int) -> bool:

@@ -167,6 +167,17 @@ async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) 
     await second.talk.stop()
 
 
+async def test_quitting_keeps_the_position_until_the_last_slide(speaker: Speaker) -> None:
+    speaker.bookmark.token = "a" * 14
+    await speaker.press("space")
+    speaker.bookmark.on_quit(speaker.app)
+    saved = Bookmark(speaker.talk.deck)
+    assert (saved.resume_point, saved.token) == (ResumePoint(1, 0), "")
+    assert await speaker.press("space " * 4) == 4
+    speaker.bookmark.on_quit(speaker.app)
+    assert Bookmark(speaker.talk.deck).resume_point is None
+
+
 async def test_only_a_recent_and_intact_bookmark_of_an_ended_talk_is_offered(
     speaker: Speaker, tmp_path: Path
 ) -> None:
