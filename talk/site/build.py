@@ -25,7 +25,7 @@ from talk.deck.model import DeckError
 from talk.learn.cli import SEED, check_lessons, record_lessons_as_html
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, BroadcastTraces
-from talk.site.manual import MANUAL_SCRIPT, build_manual, with_site_links
+from talk.site.manual import THEME_FIXES, build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
 from talk.site.page_app import UNSUPPORTED
 from talk.site.runtime import pack_runtime
@@ -118,7 +118,7 @@ def live_page_files(
     }
     assets = {f"{name}.bin": data for name, data in runtime.items()} | _render_loading_screenshots()
     assets |= {
-        path.name: path.read_bytes() for path in sorted(PAGE.iterdir()) if path != MANUAL_SCRIPT
+        path.name: path.read_bytes() for path in sorted(PAGE.iterdir()) if path not in THEME_FIXES
     }
     assets |= {Path(p).name: by_name[name][p] for name, paths in VENDORED.items() for p in paths}
     # Not every web server knows the media type of .mjs files.

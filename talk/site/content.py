@@ -55,6 +55,8 @@ class ButtonGroup(Struct, frozen=True):
 class CardParagraph(Struct, frozen=True):
     text: StyledText
     marker: tuple[str, str] = ("", "")
+    url: str = ""
+    """The relative URL that the paragraph links to, or an empty string."""
 
 
 class Card(Struct, frozen=True):

@@ -27,7 +27,8 @@ from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.manual_pages import ROOT, manual_directory, parse_index
 
 HANDOUT: Final = "handout.html"
-MANUAL_SCRIPT: Final = Path(__file__).with_name("page") / "manual.js"
+THEME_FIXES: Final = tuple(Path(__file__).with_name("page").glob("manual.*"))
+"""The script and the style sheet that make the theme accessible."""
 IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experiments.md"}
 """Pages outside docs/ that the manual links to, each with its path in the site."""
 SCENARIO: Final = re.compile(r"^\./demo\.sh sim '(#[^']+)'\n```$", re.MULTILINE)
@@ -43,6 +44,7 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 extra: {generator: false, homepage: ../index.html}
+extra_css: [manual.css]
 extra_javascript: [manual.js]
 validation: {invalid_links: true, invalid_link_anchors: true}
 markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences, toc: {permalink: true}]
@@ -96,7 +98,7 @@ def _copy_pages(docs: Path) -> None:
     source = manual_directory()
     files = {path.relative_to(source).as_posix(): path for path in source.rglob("*.*")}
     files |= {name: ROOT / path.removeprefix("../") for path, name in IMPORTED_PAGES.items()}
-    files[MANUAL_SCRIPT.name] = MANUAL_SCRIPT
+    files |= {path.name: path for path in THEME_FIXES}
     for name, path in files.items():
         target = docs / name
         target.parent.mkdir(parents=True, exist_ok=True)

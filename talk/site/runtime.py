@@ -26,7 +26,14 @@ UNUSED: Final = re.compile(
     | cluster/(client|compiled|lab|runtime) | pygments/(formatters|lexers) | textual/(demo|widgets)
     | _pyrepl | email | encodings | html | http | multiprocessing | sqlite3 | unittest | wsgiref
     | xml | xmlrpc | logging | urllib
+    | cluster/(api|experiments/pairs) | talk/(site|stage/layout) | pygments/styles | mdit_py_plugins
+    | linkify_it | tomllib | (?!textual)[^/]+\.dist-info
     )/
+    | (talk/\w+|talk/stage/(app|live|navigation|recorded)|talk/deck/lint|talk/learn/export
+    |cluster/(__main__|encryption|experiments/compare/real))\.py
+    | (_markupbase|cmd|code|compileall|cProfile|filecmp|fileinput|modulefinder|netrc|profile|pstats
+    |pyclbr|rlcompleter|runpy|sched|shelve|socketserver|stringprep|symtable|tabnanny|timeit|trace
+    |wave|zipapp)\.py
     | (_pydatetime|_pyio|argparse|bdb|configparser|doctest|ftplib|imaplib|mailbox|optparse|pdb
     |pickletools|plistlib|poplib|pydoc|smtplib|tarfile)\.py
     | (_collections_abc|codecs|importlib/_bootstrap\w*|ntpath|os|posixpath|site|zipimport)\.py  # frozen
@@ -72,13 +79,15 @@ def pack_runtime(
                 archive.writestr(ZipInfo(name), data)
             else:
                 app[name] = data
+    # Similar files compress better if they are adjacent.
+    app = dict(sorted(app.items(), key=lambda file: Path(file[0]).suffix))
     index = json.dumps({name: len(data) for name, data in app.items()}).encode()
     files = {
         "pyodide.asm.wasm": pyodide_files["pyodide.asm.wasm"],
         "python_stdlib.zip": stored.getvalue(),
     }
-    packed = {name: gzip.compress(data, 7, mtime=0) for name, data in files.items()}
-    filters = [{"id": lzma.FILTER_LZMA2, "pb": 0}]
+    packed = {name: gzip.compress(data, 9, mtime=0) for name, data in files.items()}
+    filters = [{"id": lzma.FILTER_LZMA2, "pb": 0, "lc": 4, "dict_size": 16 * 1_048_576}]
     return packed | {"app": lzma.compress(b"".join((index, b"\n", *app.values())), filters=filters)}
 
 

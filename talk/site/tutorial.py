@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -15,7 +15,7 @@ from talk.learn.app import TutorialApp
 from talk.learn.backends import RealTimeSimLessonBackend
 from talk.learn.card_text import card_sections
 from talk.learn.cli import SEED
-from talk.learn.lesson import Lesson
+from talk.learn.lesson import Lesson, manual_page_name
 from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
 from talk.learn.screen import PREDICT_FIRST, displayed_diagram
@@ -83,9 +83,6 @@ class PageTutorial(PageApp, TutorialApp):
         state = session.state
         main = _main_buttons(state, offers, session.wait_description)
         main_ids = {button.id for button in main}
-        if state.has_open_question:
-            # The labels of waiting messages can contain the answer.
-            offers = [offer for offer in offers if offer.group != "messages"]
         places = PLACES if state.has_unsolved_challenge or state.detour else _GUIDED_PLACES
         groups = button_groups((offer for offer in offers if offer.id not in main_ids), places)
         status = super().status(scene, offers)
@@ -129,7 +126,15 @@ def _lesson_card(state: LessonState) -> Card:
         caption += " · result"
     elif state.hint:
         caption += f" · hint {state.hint}"
-    return Card(state.step.title, paragraphs, caption)
+    return Card(state.step.title, (*paragraphs, *_manual_links(state)), caption)
+
+
+def _manual_links(state: LessonState) -> Iterator[CardParagraph]:
+    """Yield a link for each page of the manual that the card refers to."""
+    for block in state.step.explanation if state.showing_result else state.step.text:
+        for page in filter(None, map(manual_page_name, block.links)):
+            label = f"Open the manual: {page.rpartition('/')[2]}"
+            yield CardParagraph([(label, "")], url=f"manual/{page}.html")
 
 
 def _load_completed_lessons(page: Page) -> CompletedLessons:

@@ -58,9 +58,9 @@ function updateGroup(group, { title, buttons }) {
   showItems(group.lastChild, "button", buttons, createButton, updateButton);
 }
 
-function createLine({ tag = "p", text, marker: [marker, role] = ["", ""] }) {
+function createLine({ tag = "p", text, url, marker: [marker, role] = ["", ""] }) {
   const line = create(tag);
-  const body = create("span");
+  const body = url ? Object.assign(create("a"), { href: url }) : create("span");
   body.append(...text.map(([words, role]) => create(role === "title" ? "strong" : "span", role, words)));
   if (marker) line.append(create("span", `marker ${role}`, marker));
   line.append(body);

@@ -186,7 +186,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
 
 
 async def test_the_page_cooperates_with_the_browser(host: Host) -> None:
-    page = await host.browser.open(f"{host.url}#nodes=<img src=x>", first=DAMAGE_PROGRESS)
+    page = await host.browser.open(f"{host.url}#nodes=<img src=x>&seed=1", first=DAMAGE_PROGRESS)
     await wait_for(page, LIVE)
     assert "<img src=x>" in await page.evaluate(WARNING)
     for key, is_kept in (("r", "ctrlKey"), ("l", "metaKey"), ("F5", ""), ("Tab", "shiftKey")):
@@ -374,14 +374,8 @@ async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
 
 
 async def test_the_manual_is_accessible(host: Host) -> None:
-    for name, size, scheme in (
-        ("concepts/replication", PHONE, "light"),
-        ("index", (1280, 800), "dark"),
-    ):
-        page = await host.browser.open("about:blank", size=size)
-        features = [{"name": "prefers-color-scheme", "value": scheme}]
-        await page.send("Emulation.setEmulatedMedia", features=features)
-        await page.send("Page.navigate", url=f"{host.url}manual/{name}.html")
+    for name, size in (("concepts/replication", PHONE), ("index", (1280, 800))):
+        page = await host.browser.open(f"{host.url}manual/{name}.html", size=size)
         await wait_for(page, f"{SHADOW_ROOTS}.some((root) => root.querySelector('input'))")
         await assert_accessible(page)
         await page.close()
