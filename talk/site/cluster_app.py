@@ -116,7 +116,10 @@ class PageClusterApp(PageApp):
         is_first = fault.order in SCRIPTS and fault.order not in self.page.narrated
         # The sentences don't hold for other architectures, or for a single replica.
         is_usual = replace(source.setup, seed=DEFAULT_SETUP.seed) == DEFAULT_SETUP
-        if is_first and is_usual and source.speed == 1:
+        # Nor do they hold if another fault has already made running nodes unreachable.
+        other_kinds = {each.kind for each in self.feed.view.casebook.lives.faults} - {fault.order}
+        is_alone = other_kinds.isdisjoint(("pause", "isolate", "partition"))
+        if is_first and is_usual and is_alone and source.speed == 1:
             self.page.narrated.add(fault.order)
             self.narration = Narration(
                 fault.order, fault.compact_arguments, source.now, monotonic()

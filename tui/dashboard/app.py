@@ -116,6 +116,7 @@ class MasterlessApp(FullScreenApp):
         self.compare = CompareController(state.request_repaint, state.show_notice)
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
+        self._first_click_target = ""
         self.action_menu = ActionMenu(self)
         self._widget = FrameView(appearance)
         self._saver = CaptureSaver(state.show_notice)
@@ -403,7 +404,11 @@ class MasterlessApp(FullScreenApp):
         self.state.dirty = True
         if self.state.closing or self.faults.try_answer_confirmation(""):
             return
+        if not message.is_repeat:
+            self._first_click_target = name
         if name.startswith(OFFER_TARGET):
+            if name != self._first_click_target:
+                return  # The offer appeared under the pointer during a double click.
             offer_id = name.removeprefix(OFFER_TARGET)
             if not self.perform_offer(offer_id):  # A prompt or a submenu hides the other offers.
                 self.perform_offer(CANCEL.id)

@@ -96,10 +96,12 @@ class FrameView(Widget):
     class Chosen(Message):
         """A message that reports a mouse click on a clickable region of the frame."""
 
-        def __init__(self, hit: ClickRegion, x: int) -> None:
+        def __init__(self, hit: ClickRegion, x: int, *, is_repeat: bool = False) -> None:
             super().__init__()
             self.hit = hit
             self.x = x
+            self.is_repeat = is_repeat
+            """Whether the click continues a double click."""
 
     class Turned(Message):
         """The user turned the mouse wheel. `step` is 1 for down and -1 for up."""
@@ -263,7 +265,7 @@ class FrameView(Widget):
 
     def on_click(self, event: events.Click) -> None:
         if (hit := self._frame.click_region_at(event.x, event.y)) is not None:
-            self.post_message(self.Chosen(hit, event.x))
+            self.post_message(self.Chosen(hit, event.x, is_repeat=event.chain > 1))
         else:
             self.post_message(self.Missed())
 

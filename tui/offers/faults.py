@@ -27,7 +27,7 @@ def node_offers(scene: Scene) -> Iterator[Offer]:
         yield from _shortcut_fault(scene, "isolate", verb, node)
         if cut_offers(scene):
             yield Offer("menu cut", f"Cut a link of {node}…", "node", OpenSubmenu("cut"))
-        if _can_split(scene):
+        if _can_split(scene) and not has_left(view, node):
             yield _move_offer(view, node)
     if (stopped := node_to_restart(view, node)) is not None:
         yield from _shortcut_fault(scene, "start", "Restart", stopped)

@@ -154,6 +154,22 @@ async def test_the_first_fault_is_explained_stage_by_stage(
         assert visit.cluster.source.speed == 1
 
 
+async def test_a_fault_on_top_of_another_is_not_explained() -> None:
+    async with visiting("#do=3+isolate+n3") as visit:
+        await visit.until(lambda: visit.offers("undo"))
+        await visit.press("kill")
+        await visit.until(lambda: visit.offers("start n3"))
+        assert visit.titles == [WELCOME.title]
+
+
+async def test_a_node_that_has_left_cannot_be_moved() -> None:
+    async with visiting("#nodes=3&do=2+add&do=4+undo&at=8") as visit:
+        await visit.until(lambda: "n4 has left" in visit.status.verdict)
+        await visit.press("select n4")
+        await visit.until(lambda: visit.offers("start n4"))
+        assert not visit.offers("move n4")
+
+
 async def test_skipping_the_explanation_restores_the_speed() -> None:
     async with visiting() as visit:
         await visit.press("kill")

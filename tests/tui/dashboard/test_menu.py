@@ -4,19 +4,26 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
+from textual.events import Click
 from textual.pilot import Pilot
 
 from tests.sim.stepping.support import play, stepping
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, shown
 from tui.dashboard.app import MasterlessApp
+from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.menu.controls import ALL_GROUPS
 from tui.dashboard.options import DashboardOptions
+from tui.draw.frame import Frame
 from tui.draw.ring_band import RingGeometry, draw_ring
 from tui.fold.fold import fold
 from tui.glyphs import SETS, GlyphSet
 from tui.offers.available import available_offers
+from tui.offers.data import write_offer
+from tui.offers.model import CANCEL
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import ring_arcs_and_has_highlight
 from tui.screens.registry import paint_screen
+from tui.screens.sheets.action_menu import paint_prompt_buttons
 from tui.status.state.placement import Health
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
@@ -79,6 +86,20 @@ async def test_a_click_cancels_every_prompt() -> None:
         assert not app.state.closing
 
 
+@pytest.mark.slow
+async def test_a_double_click_does_not_press_the_menu_that_it_opens() -> None:
+    app, hands = writable_dashboard()
+    async with app.run_test(size=(40, 12)) as pilot:
+        await see(pilot, lambda: "n2 ●" in shown(app))
+        widget = app.query_one(FrameView)
+        for chain in (1, 2):
+            widget.on_click(Click(widget, 10, 4, 0, 0, 1, False, False, False, chain=chain))
+            await pilot.pause()
+            app.paint(app.feed.live_time())
+        assert hands.done == []
+        assert "Pause n2" in shown(app).splitlines()[4]
+
+
 @pytest.fixture(scope="module")
 def scenes() -> tuple[Scene, Scene]:
     """Step mode before the first request, and while the copies of a write are in flight."""
@@ -103,6 +124,20 @@ def test_each_waiting_arrow_selects_its_message(scenes: tuple[Scene, Scene]) -> 
     rows = enumerate(frame.lines())
     heads = [(row.index("●"), y) for y, row in rows if "─●" in row or "●─" in row]
     assert [frame.target_at(*head) for head in heads] == ["choice:0", "choice:1"]
+
+
+def test_the_menu_names_the_message_that_it_would_drop(scenes: tuple[Scene, Scene]) -> None:
+    scene = replace(scenes[1], selected=next(iter(scenes[1].view.nodes)))
+    menu = writable_dashboard()[0].action_menu
+    menu.open(ALL_GROUPS)
+    assert "n4 → " in "".join(menu.paint(Frame(80, 24), scene).lines())
+
+
+def test_a_long_write_leaves_room_for_cancel(scenes: tuple[Scene, Scene]) -> None:
+    scene = replace(scenes[0], selected=next(iter(scenes[0].view.nodes)))
+    frame = Frame(40, 12)
+    paint_prompt_buttons(frame, [write_offer(scene, "shopping-cart"), CANCEL])
+    assert "Cancel" in frame.lines()[-2]
 
 
 def test_read_only_view_offers_no_change(scenes: tuple[Scene, Scene]) -> None:

@@ -175,6 +175,6 @@ class ActionMenu:
 
     def _title(self, scene: Scene) -> str:
         item = scene.stepping.selected_item if scene.stepping is not None else None
-        if item is not None and self.groups == MESSAGE_GROUPS:
+        if item is not None and "message" in self.groups and self.submenu is None:
             return describe_item(item)
         return scene.selected or "Actions"

@@ -97,7 +97,9 @@ def paint_prompt_buttons(frame: Frame, offers: Sequence[Offer]) -> None:
     x, y = 1, frame.height - 2
     frame.remove_click_targets(y, 1)
     frame.text(0, y, " " * frame.width, bg="sheet.bg")
-    for offer in offers:
-        end = paint_badge(frame, x, y, offer.label, "accent")
+    for index, offer in enumerate(offers):
+        reserved = sum(text_width(later.label) + 3 for later in offers[index + 1 :])
+        label = fit(offer.label, max(1, frame.width - x - reserved - 2))
+        end = paint_badge(frame, x, y, label, "accent")
         frame.add_hitbox(x, y, end - x, 1, OFFER_TARGET + offer.id)
         x = end + 1
