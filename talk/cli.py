@@ -468,6 +468,12 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     return status
 
 
+_OMITTED_FROM_NOTES = (
+    "The exported notes omit stage directions: key presses such as [Space] or [1], "
+    "and whole sentences in parentheses."
+)
+
+
 async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from talk import cli_files
     from talk import report as reporting
@@ -518,6 +524,8 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
         print_result([line])
     for warning in cli_files.lint_warnings(deck):
         print_result([str(warning)])
+    if args.with_notes and args.deck is not None:
+        print_result([_OMITTED_FROM_NOTES])
     print_result([reporting.summary_line(report)])
     # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, with_notes=args.with_notes or args.deck is None)
