@@ -9,8 +9,9 @@ from collections.abc import Callable
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import Fact, RoomCounted, StallNoticed, TermRefused
+from cluster.facts import Fact, MessagesObserved, RoomCounted, StallNoticed, TermRefused
 from cluster.values.members import NodeId
+from cluster.values.process_messages import ProcessMessage, ProcessRef
 from talk.deck.model import ALL
 from talk.stage.evidence import UNKNOWN, ClusterStats, FactStatistics
 from talk.stage.measures import MEASURES
@@ -138,7 +139,6 @@ ROWS: list[Row] = [
     ("restarts", stories.crashed, "once", "=", 1),
     ("restart", stories.crashed, "quiet", "=", None),
     ("restart", stories.crashed, "once", "<=", 100),
-    ("kill-signals", stories.crashed, "once", "=", 0),
     ("escalations", stories.crashed, "once", "=", 0),
     ("escalations", stories.crashed, "often", "=", 1),
     ("handed-over", stories.left, "stays", "=", 0),
@@ -155,7 +155,7 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     ">=": lambda a, b: a >= b,
     "<=": lambda a, b: a <= b,
 }
-BY_HAND = {"terms-refused", "answers-in"}
+BY_HAND = {"terms-refused", "answers-in", "kill-signals"}
 """The metrics that are tested below with handwritten events instead of a scenario."""
 
 
@@ -207,6 +207,20 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
     since.observe([fact])
     found = MEASURES["terms-refused"].read(evidence, ())
     assert (found.value, found.total, found.fact) == (1, 2, fact)
+
+
+@pytest.mark.parametrize(
+    ("kind", "tag", "count"), [("exit", ":kill", 1), ("exit", ":normal", 0), ("cast", ":kill", 0)]
+)
+def test_only_an_exit_signal_counts_as_a_kill(kind, tag, count) -> None:
+    since = FactStatistics(ClusterView(), SECOND)
+    sender, receiver = ProcessRef(NodeId("n1"), ""), ProcessRef(NodeId("n2"), "")
+    message = ProcessMessage(1, SECOND, kind, sender, receiver, tag=tag, text="", size=1)
+    since.observe(
+        [Fact(NodeId("lab"), 1, 1, SECOND, SECOND, MessagesObserved((message,)), (), "reported")]
+    )
+    evidence = ClusterStats(ClusterView(), SECOND, since)
+    assert MEASURES["kill-signals"].read(evidence, ()).value == count
 
 
 def test_answers_in_uses_the_last_count_of_the_room() -> None:
