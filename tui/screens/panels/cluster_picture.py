@@ -61,7 +61,7 @@ from tui.status.state.placement import (
     partitions_by_node,
     recent_ring_change,
 )
-from tui.status.state.sides import links_cut_one_way
+from tui.status.state.sides import links_cut_both_ways, links_cut_one_way
 from tui.status.state.system import engine_info
 from tui.view.format import (
     counted,
@@ -156,8 +156,28 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
         # The direction of the cut matters more than the messages that are replayed.
         arrows = tuple(Arrow(*link, "cut", "bad", lost=True) for link in cuts[:_ARROWS_MAX])
         entries.insert(0, [(one_way_cuts_text(cuts), "bad")])
+    elif (cuts := links_cut_both_ways(scene.view)) and not assess(scene.view, scene.now).is_split:
+        arrows = _with_cut_links(arrows, cuts[:_ARROWS_MAX])
+        text = (
+            f"link {'-'.join(cuts[0])} is cut" if len(cuts) == 1 else f"{len(cuts)} links are cut"
+        )
+        entries.insert(0, [(text, "bad")])
     paint_border(frame, box, summary, entries, tab)
     paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+
+
+def _with_cut_links(
+    messages: tuple[Arrow, ...], cuts: list[tuple[NodeId, NodeId]]
+) -> tuple[Arrow, ...]:
+    """Add a broken arrow for each direction of a cut link, unless a message is drawn there."""
+    used = {(arrow.sender, arrow.receiver) for arrow in messages}
+    broken = [
+        Arrow(sender, receiver, label, "bad", lost=True)
+        for one, other in cuts
+        for sender, receiver, label in ((one, other, "cut"), (other, one, ""))
+        if (sender, receiver) not in used
+    ]
+    return (*broken, *messages)
 
 
 def paint_border(

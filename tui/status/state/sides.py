@@ -1,4 +1,4 @@
-"""The links that are cut in one direction, which divide the nodes without forming sides."""
+"""The single links that are cut, which divide the nodes without forming sides."""
 
 from __future__ import annotations
 
@@ -20,3 +20,17 @@ def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
                     blocked[peer, fault.subject] = None
     stopped = {name for name, node in view.nodes.items() if node.process == "gone"}
     return [link for link in blocked if link[::-1] not in blocked and stopped.isdisjoint(link)]
+
+
+def links_cut_both_ways(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
+    """Return the links that a `cut` command has cut in both directions. The nodes' own reports are
+    ignored, because they describe a split or an isolation as cuts too.
+    """
+    running = {name for name, node in view.nodes.items() if node.process != "gone"}
+    links = {
+        (min(fault.subject, peer), max(fault.subject, peer))
+        for fault in view.casebook.lives.faults
+        if fault.kind == "cut" and fault.direction == "both" and fault.id.node not in view.nodes
+        for peer in fault.peers
+    }
+    return sorted(link for link in links if running.issuperset(link))
