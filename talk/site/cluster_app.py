@@ -159,7 +159,7 @@ class PageClusterApp(PageApp):
         status = super().status(scene, offers)
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
         if scene.stepping is not None:
-            card = plain_card("Step mode", scene.stepping.state.sentence)
+            card = plain_card("Step mode", scene.stepping.state.sentence, story="steps")
             docked = ("run",) if scene.stepping.state.messages else ("write", "run")
             main = [PageButton(offer.id, offer.label) for offer in offers if offer.id in docked]
         else:

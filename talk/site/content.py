@@ -64,6 +64,8 @@ class Card(Struct, frozen=True):
     paragraphs: tuple[CardParagraph, ...] = ()
     caption: str = ""
     """A line above the title, such as the position in a lesson."""
+    story: str = ""
+    """Identifies a series of cards. The page scrolls to the first card of each series."""
 
 
 class PageStatus(Struct, frozen=True):
@@ -84,8 +86,9 @@ class PageStatus(Struct, frozen=True):
 BACK_TO_CLUSTER: Final = PageButton("cluster", "Back to the cluster")
 
 
-def plain_card(title: str, *texts: str, caption: str = "") -> Card:
-    return Card(title, tuple(CardParagraph([(text, "")]) for text in texts if text), caption)
+def plain_card(title: str, *texts: str, caption: str = "", story: str = "") -> Card:
+    paragraphs = tuple(CardParagraph([(text, "")]) for text in texts if text)
+    return Card(title, paragraphs, caption, story)
 
 
 def main_buttons(*buttons: PageButton) -> ButtonGroup:

@@ -28,6 +28,7 @@ class Script(NamedTuple):
     remedies: tuple[str, ...]
     """The verbs of the commands that end the fault."""
     remedy_label: str
+    next_step: str
     sentences: dict[StageName, str]
 
 
@@ -36,6 +37,7 @@ SCRIPTS: Final = {
         caption="You killed {node}",
         remedies=("start",),
         remedy_label="Restart {node}",
+        next_step="Next, split the network or start the tutorial.",
         sentences={
             "silent": "{node} has stopped, but the other nodes haven't noticed yet.",
             "suspected": "{node} didn't answer a routine check, so a node suspects that it has failed.",
@@ -52,6 +54,7 @@ SCRIPTS: Final = {
         caption="You split the network",
         remedies=("heal", "reconnect"),
         remedy_label="Heal the network",
+        next_step="Next, start the tutorial, or select a node to try other faults.",
         sentences={
             "silent": "No message can cross between the two sides, but no node has noticed yet.",
             "suspected": "Routine checks across the split get no answer, so nodes begin to suspect the other side.",
@@ -92,7 +95,10 @@ class Narration:
         if self.speed < 1:
             caption += " · slow motion"
         sentence = self.script.sentences[self.stage].format(node=self.node)
-        return plain_card(TERMS[self.stage].title, sentence, caption=caption)
+        next_step = self.script.next_step if self.is_finished else ""
+        story = "recovery" if self.is_remedied else self._fault
+        title = TERMS[self.stage].title
+        return plain_card(title, sentence, next_step, caption=caption, story=story)
 
     def advance(self, incidents: Sequence[Incident], now_s: float) -> None:
         """Move to the next stage that has begun, if the visitor has had time to read this one."""

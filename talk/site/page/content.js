@@ -6,7 +6,7 @@
 const PLACES = ["views", "choices", "actions", "more", "dock"];
 const element = (id) => document.getElementById(id);
 const create = (tag, className = "", textContent = "") => Object.assign(document.createElement(tag), { className, textContent });
-let shown = { mode: "cluster", card: {}, groups: [] };
+let shown = { mode: "cluster", card: { story: "" }, groups: [] };
 let isSelecting = false;
 
 // Records whether the visitor's latest click may select a node, whose actions should then be visible.
@@ -91,7 +91,8 @@ function revealChanges(before, after) {
   const hasChanged = (isWanted) => chosen(before, isWanted) !== chosen(after, isWanted);
   const reveal = (target) => target?.scrollIntoView({ block: "nearest" });
   const isNewPage = after.mode === "tutorial" && after.card.caption !== before.card.caption;
-  const isNewStory = Boolean(after.card.caption) !== Boolean(before.card.caption);
+  const isNewStory = after.card.story !== before.card.story;
+  if (hasChanged((group) => group.place === "views")) reveal(document.querySelector("#views [aria-pressed=true]"));
   if (after.mode !== before.mode || isNewPage || isNewStory) {
     scrollTo(0, 0);
     element("panel").scrollTo(0, 0);
@@ -102,7 +103,6 @@ function revealChanges(before, after) {
     reveal(actions);
   }
   if (hasChanged((group) => group.place === "choices")) reveal(document.querySelector("#choices [aria-pressed=true]"));
-  if (hasChanged((group) => group.place === "views")) reveal(document.querySelector("#views [aria-pressed=true]"));
 }
 
 function showContent(status) {

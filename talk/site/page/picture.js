@@ -7,6 +7,8 @@ const CELL = { width: 0.603, height: 1.17 }; // In units of the font size.
 const HEADER_ROWS = 2; // The page clips the tabs and the verdict, because it shows them as HTML.
 const FULL = { columns: 120, rows: 34 }; // The size at which the Overview has all of its panels.
 const NARROW = { columns: 58, rows: 29 }; // The size for one picture at a time.
+const BOTTOM_ROWS = 2; // The timeline and the shortcuts.
+const FINGER_REACH = 22; // The distance in pixels from a tap to the centre of a cell that it can hit.
 let terminal;
 let regions = { boxes: [], scrolls: false };
 
@@ -49,6 +51,24 @@ function isClickable(point) {
   return regions.boxes.some(([x, y, width, height]) => x <= column && column < x + width && y <= row && row < y + height);
 }
 
+// Moves a tap that hits nothing to the nearest target within reach, because a row is smaller than a
+// finger. The clipped rows and the timeline, which rewinds the cluster, don't attract taps.
+function aimTap(touch) {
+  if (isClickable(touch)) return touch;
+  const screen = terminal.element.querySelector(".xterm-screen").getBoundingClientRect();
+  const [column, row] = cellAt(touch);
+  const nearestCentre = (cell, first, count) => Math.max(first, Math.min(cell, first + count - 1)) + 0.5;
+  const distance = (point) => Math.hypot(point.clientX - touch.clientX, point.clientY - touch.clientY);
+  const points = regions.boxes
+    .filter(([, y]) => HEADER_ROWS <= y && y < terminal.rows - BOTTOM_ROWS)
+    .map(([x, y, width, height]) => ({
+      clientX: screen.left + (nearestCentre(column, x, width) * screen.width) / terminal.cols,
+      clientY: screen.top + (nearestCentre(row, y, height) * screen.height) / terminal.rows,
+    }))
+    .filter((point) => distance(point) <= FINGER_REACH);
+  return points.sort((one, other) => distance(one) - distance(other))[0] ?? touch;
+}
+
 // Reports a tap as a click. A swipe scrolls a list in the picture, or else the page. Two fingers zoom.
 function followPointers(target) {
   let start = null;
@@ -66,7 +86,9 @@ function followPointers(target) {
   listen("touchend", (event) => {
     if (!start?.isTap || !event.cancelable) return;
     event.preventDefault(); // Otherwise, the browser also sends a click and opens its keyboard.
-    for (const end of "Mm") report(0, event.changedTouches[0], end);
+    const point = aimTap(event.changedTouches[0]);
+    expectSelection(isClickable(point));
+    for (const end of "Mm") report(0, point, end);
   });
   const pageScrolls = () => !regions.scrolls && document.documentElement.scrollHeight > innerHeight;
   target.addEventListener("wheel", (event) => (event.ctrlKey || pageScrolls()) && event.stopPropagation(), true);

@@ -149,6 +149,7 @@ async def test_the_first_fault_is_explained_stage_by_stage(
         assert visit.titles[-4:] == ["Rejoin", "Catch up", "Anti-entropy", "Converged"]
         assert all(incident.ended for incident in visit.cluster.feed.view.incidents)
         assert visit.offers("tutorial")
+        assert "Next, " in str(visit.status.card)
         await visit.press(button)
         await visit.until(lambda: visit.status.card == WELCOME)
         assert visit.cluster.source.speed == 1
@@ -168,6 +169,14 @@ async def test_a_node_that_has_left_cannot_be_moved() -> None:
         await visit.press("select n4")
         await visit.until(lambda: visit.offers("start n4"))
         assert not visit.offers("move n4")
+
+
+async def test_the_ring_shows_a_cut_link_until_it_is_healed() -> None:
+    async with visiting("#do=5+cut+n1,n4&do=9+heal") as visit:
+        await visit.play_until(8)
+        assert all(visit.shows("link n1-n4 is cut", size) for size in SIZES)
+        await visit.play_until(10)
+        assert not any(visit.shows("is cut", size) for size in SIZES)
 
 
 async def test_skipping_the_explanation_restores_the_speed() -> None:

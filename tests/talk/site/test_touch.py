@@ -1,0 +1,77 @@
+"""Tests of the page's scripts on a phone-sized screen. They need neither a build nor Pyodide."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import AsyncIterator
+from pathlib import Path
+from string import Template
+
+import msgspec
+import pytest
+
+from talk.site import content
+from talk.site.content import ButtonGroup, PageButton, PageStatus
+from talk.site.narration import Narration
+from tests.chromium import NEEDS_CHROMIUM, Page, chromium
+from tests.talk.site.hosting import PATIENCE_S, serve
+from tests.talk.site.phone import PHONE
+
+pytestmark = [NEEDS_CHROMIUM, pytest.mark.slow, pytest.mark.real]
+FAKE_TERMINAL = """
+    var typed = [], type = (text) => typed.push(text);
+    element('terminal').innerHTML =
+        '<div class="xterm-screen" style="position: fixed; top: 0; width: 300px; height: 300px">';
+    terminal = {element: element('terminal'), cols: 30, rows: 30};
+    followPointers(element('terminal'));
+    function tapAt(clientX, clientY) {
+        const target = element('terminal');
+        const touches = [new Touch({identifier: 0, target, clientX, clientY})];
+        target.dispatchEvent(new TouchEvent('touchstart', {touches}));
+        target.dispatchEvent(new TouchEvent('touchend', {changedTouches: touches, cancelable: true}));
+        return typed.pop().match(/;(\\d+);(\\d+)/).slice(1).map((number) => number - 1);
+    }
+"""
+"""A terminal with cells of 10 by 10 pixels. `tapAt` returns the cell that Python would receive."""
+
+
+@pytest.fixture
+async def page(tmp_path: Path) -> AsyncIterator[Page]:
+    site = tmp_path / "site"
+    shutil.copytree(Path(content.__file__).with_name("page"), site)
+    (site / "page.js").write_text("var isLoaded = true;")
+    index = site / "index.html"
+    html = Template(index.read_text("utf-8")).safe_substitute(assets=".")
+    index.write_text(html, "utf-8")
+    async with serve(site, []) as url, chromium(tmp_path) as browser:
+        page = await browser.open(url, size=PHONE, phone=True)
+        await page.until("window.isLoaded", PATIENCE_S)
+        yield page
+
+
+async def test_a_tap_near_a_small_target_hits_it(page: Page) -> None:
+    await page.evaluate(FAKE_TERMINAL)
+    nodes, clipped_verdict, timeline = [[10, 10, 4, 1], [10, 13, 4, 1]], [0, 1, 9, 1], [0, 28, 9, 1]
+    await page.evaluate(f"showRegions({{boxes: {[*nodes, clipped_verdict, timeline]}}})")
+    assert await page.evaluate("tapAt(115, 105)") == [11, 10]
+    assert await page.evaluate("tapAt(115, 88)") == [11, 10]
+    assert await page.evaluate("tapAt(145, 124)") == [13, 13]
+    for x, y in ((115, 65), (15, 25), (15, 275), (15, 285)):
+        assert await page.evaluate(f"tapAt({x}, {y})") == [x // 10, y // 10]
+
+
+async def test_a_new_explanation_is_not_hidden_under_the_picture(page: Page) -> None:
+    buttons = tuple(PageButton(str(number), "A button with a long label") for number in range(20))
+    groups = (ButtonGroup("cluster", "Cluster", "actions", buttons),)
+
+    async def is_revealed(narration: Narration) -> bool:
+        status = msgspec.json.encode(PageStatus(card=narration.card(), groups=groups)).decode()
+        return await page.evaluate(f"scrollTo(0, 400); showContent({status}); scrollY === 0")
+
+    assert await is_revealed(Narration("kill", "n3", 0, 0))
+    split = Narration("partition", "n1", 0, 0)
+    assert await is_revealed(split)
+    split.stage, split.speed = "hints", 1.0
+    assert not await is_revealed(split), "the page moved although the visitor did nothing"
+    split.is_remedied = True
+    assert await is_revealed(split)
