@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from string import punctuation
 from typing import Any
 
 import msgspec
@@ -64,6 +65,8 @@ class Site:
         return ""
 
     def _create_app(self, fragment: str) -> PageApp:
+        if fragment.rstrip(punctuation) == LESSON_LIST:
+            fragment = LESSON_LIST
         run = "" if fragment == LESSON_LIST else fragment
         link, appearance = self._parse_fragment(run), AppearanceOptions(motion=self._visit.motion)
         if link.lesson:

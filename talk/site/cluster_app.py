@@ -207,6 +207,8 @@ class PageClusterApp(PageApp):
             super().press_button(name)
 
     def _kill_a_node(self) -> None:
+        if self.narration is not None and not self.narration.is_finished:
+            return  # A second tap arrived before the page had replaced the button.
         running = [name for name, node in self.feed.view.nodes.items() if node.process == "running"]
         selected = self.state.selection.selected
         if len(running) < 2:

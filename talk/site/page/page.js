@@ -9,6 +9,7 @@ const settings = JSON.parse(document.body.dataset.settings);
 const isTouch = matchMedia("(pointer: coarse)").matches;
 const jobs = new Map();
 let worker;
+let firstPressed; // The id of the button on which the latest series of clicks or taps began.
 let copies = {}; // URLs of the runtime's files in memory. A new build may have replaced the originals.
 
 const send = (message) => worker?.postMessage(JSON.stringify(message));
@@ -100,7 +101,10 @@ function press({ target, detail }) {
     return terminal.focus();
   }
   const button = target.closest("[data-button]");
+  if (detail < 2) firstPressed = button?.dataset.button;
   if (!button || button.getAttribute("aria-disabled") === "true") return;
+  if (button.dataset.button !== firstPressed) return; // It appeared in the middle of a double tap.
+  element("warning").textContent = ""; // A warning can fill a third of a phone's screen.
   expectSelection(Boolean(button.closest("[data-group=nodes]")));
   send({ type: "button", text: button.dataset.button });
   if (detail && !isTouch) terminal.focus(); // After a mouse click, the dashboard's keys keep working.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from typing import Final
 
@@ -13,6 +14,7 @@ PHONE: Final = (390, 844)
 AXE: Final = PinnedPackage(
     "npm", "axe-core", "4.14.1", "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745"
 )
+_DOUBLE_TAP_S: Final = 0.5
 _REACH: Final = """((button) => {
     if (!button) return null;
     button.scrollIntoView({block: 'nearest'});
@@ -21,7 +23,7 @@ _REACH: Final = """((button) => {
     if (!button.contains(document.elementFromPoint(point.x, point.y))) return null;
     window.wasTapped = null;
     const guard = (event) => {
-        const isHit = button.contains(event.target);
+        const isHit = button.contains(event.target) && event.detail < 2;
         if (!isHit) (event.preventDefault(), event.stopPropagation());
         if (isHit && event.type === 'touchend') addEventListener('click', guard, {capture: true, once: true});
         else wasTapped = isHit;
@@ -30,7 +32,8 @@ _REACH: Final = """((button) => {
     return point;
 })"""
 """Scrolls to a button, and returns its centre unless something covers it. If the page changes before
-the touch arrives, the touch is cancelled, so that it can't press another button.
+the touch arrives, the touch is cancelled, so that it can't press another button. So is the second
+touch of a double tap, which the page may ignore.
 """
 _TOO_SMALL: Final = """[...document.querySelectorAll('body *:not(#stage *)')].filter((each) => {
     if (!each.checkVisibility()) return false;
@@ -58,6 +61,7 @@ async def tap(page: Page, name: str, label: str = "", *, unless: str = "false") 
         await wait_for(page, f"{unless} || wasTapped !== null")
         if await page.evaluate("wasTapped"):
             return
+        await asyncio.sleep(_DOUBLE_TAP_S)
     raise AssertionError(f"the button {name!r} keeps moving")
 
 
