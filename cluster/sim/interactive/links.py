@@ -161,6 +161,7 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
 def _split_fragment(fragment: str) -> list[tuple[str, str]]:
     """Return the parts of a complete link, without what a mail program or a sentence has added."""
     fragment = re.sub(r"&(amp;|amp%3[Bb]|#0*38;)+", "&", fragment)
+    fragment = re.sub(r"&(gt|quot|#0*39);[^\w&]*$", "", fragment)
     parts = parse_qsl(fragment.rstrip(), keep_blank_values=True)
     if parts:
         name, value = parts[-1]

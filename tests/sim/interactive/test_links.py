@@ -99,6 +99,11 @@ def test_a_link_that_another_program_encoded_again_opens(old: str, new: str) -> 
     assert parse_link(f"#{format_link(SHARED).replace(old, new)}") == SHARED
 
 
+@pytest.mark.parametrize("ending", ["&gt;", "&quot;.", "&amp;gt;"])
+def test_a_link_that_ends_with_escaped_punctuation_opens(ending: str) -> None:
+    assert parse_link(f"#{format_link(SHARED)}{ending}") == SHARED
+
+
 def test_a_shared_run_gives_the_same_facts() -> None:
     first = WatchSession()
     first.handle_command(QUIET)
