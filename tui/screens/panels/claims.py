@@ -247,11 +247,7 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
 def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
-        word = (
-            "missing"
-            if assessment.started_empty or assessment.has_lost_every_disk
-            else "unreachable"
-        )
+        word = "missing" if assessment.started_empty else "unreachable"
         return "no", f"{len(assessment.unreachable)} of {total} partitions {word}"
     if assessment.unreadable:
         return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"

@@ -21,7 +21,12 @@ from cluster.analysis.incidents.wait_text import format_transfer_count
 from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId, natural_sort_key
-from tui.status.health.statements import drop_none, info_finding, pending_hints_finding
+from tui.status.health.statements import (
+    drop_none,
+    info_finding,
+    pending_hints_finding,
+    sorted_nodes,
+)
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import assess
 from tui.status.state.losses import write_audit_ran_before_recovery
@@ -386,6 +391,9 @@ def _replica_rebuild_findings(
     text = short = _removed_nodes_text(name, down_nodes)
     if not down_since_first_poll(view, incident):
         text = _removed_nodes_text(name, down_nodes, now - incident.began)
+    if incident.stage("rebuilt").wait_code == "ring-removal":
+        names = sorted_nodes({name, *down_nodes})
+        text = short = f"{with_verb(names, 'is', 'are')} being removed from the ring"
     removal = info_finding(
         "node-removed", text, short, subcode="rebuilding", nodes=[name, *down_nodes]
     )

@@ -223,6 +223,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     reported = reported_empty(live)
     # A report applies to the side that makes it, and an inference to every side.
     inferred = NO_PARTITIONS.union(*stranded.values()) - reported
+    has_lost_every_disk = is_every_disk_emptied(view)
+    if has_lost_every_disk and ring is not None:
+        inferred = _all_partitions(ring.partitions)
 
     sides: list[Side] = []
     hints = Counter[NodeId]()
@@ -270,7 +273,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         lost_writes=lost_writes,
         unconfirmed_writes=unconfirmed_writes,
         discarded_writes=discarded_writes,
-        has_lost_every_disk=is_every_disk_emptied(view),
+        has_lost_every_disk=has_lost_every_disk,
         has_faulty_links=any(FAULTS[f.kind].affects_network for f in view.casebook.lives.faults),
     )
 
