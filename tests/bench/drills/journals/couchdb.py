@@ -63,6 +63,8 @@ class CouchConnection(Connection):
     def _read_shard(self, node_name: str, path: str) -> Values:
         query = f"include_docs=true&startkey=%22{self._prefix}-%22&endkey=%22{self._prefix}-z%22"
         rows = self._get(f"/_node/{node_name}/{path}/_all_docs?{query}")["rows"]
+        if any(row["doc"] is None for row in rows):
+            raise RigError(f"{node_name} lists documents that it can't read")
         return {row["doc"]["number"]: row["doc"]["value"] for row in rows}
 
     def _get(self, path: str) -> Any:
