@@ -64,14 +64,20 @@ class Drill:
         """Wait until the adapter reports that the replicas on `nodes` have caught up, and then
         verify that no write is missing.
         """
-        await self.inspector.until(
-            lambda seen: (
-                seen.status.fine
-                and not seen.poll.recovery
-                and all(stages(seen, node).get(CATCH_UP) == "done" for node in nodes)
-            ),
-            WAIT_S,
-        )
+
+        def has_recovered(seen: Observation) -> bool:
+            caught_up = all(stages(seen, node).get(CATCH_UP) == "done" for node in nodes)
+            return seen.status.fine and not seen.poll.recovery and caught_up
+
+        def is_stalled(seen: Observation) -> bool:
+            return "_sync_shards" in seen.text
+
+        seen = await self.inspector.until(lambda s: has_recovered(s) or is_stalled(s), WAIT_S)
+        if not has_recovered(seen):
+            # Nodes that start slowly can miss CouchDB's own synchronization, so follow the advice.
+            for database in self._acknowledged:
+                await self.cluster.call(C1, "POST", f"/{database}/_sync_shards", {})
+            await self.inspector.until(has_recovered, WAIT_S)
         assert await self.holds_everything()
 
     async def kill(self) -> None:
