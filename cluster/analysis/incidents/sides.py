@@ -58,11 +58,11 @@ def _sort_live_sides(cluster: ObservedCluster, groups: Iterable[Collection[NodeI
 
 def connected_components(unreachable_peers: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
     """Group the nodes into connected components. `unreachable_peers` maps each node to the peers that it can't
-    reach.
+    reach. A peer without its own entry is ignored, such as a restarted node that knows no members.
     """
     cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in unreachable_peers}
     for name, others in unreachable_peers.items():
-        for other in others:
+        for other in others.intersection(cut_off_by):
             cut_off_by[other].add(name)
     groups: list[set[NodeId]] = []
     remaining = dict.fromkeys(unreachable_peers)
