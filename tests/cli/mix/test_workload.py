@@ -111,7 +111,7 @@ def test_reported_loss_matches_the_files_that_were_lost(
 ) -> None:
     project, record = forgetful_project(tmp_path / "app"), tmp_path / "run.rec"
     options = "--nodes 2 --check --json --timeout 2 --inject 0 leave n2 --inject 0 start n2"
-    files = ["--workload", str(project / "w.exs"), "--record", str(record)]
+    files = ["--workload", str(project / "w.exs"), "--record", str(record), "--payloads"]
     assert main(["mix", str(project), *options.split(), *files]) == 1
     workload = json.loads(capsys.readouterr().out)["workload"]
     lost = {int(path.name.partition("-")[0]) for path in (project / "lost").iterdir()}
