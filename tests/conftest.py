@@ -56,6 +56,16 @@ def private_state_directory(tmp_path_factory: pytest.TempPathFactory) -> Iterato
         yield
 
 
+@pytest.fixture(autouse=True)
+def report_leaks_at_once(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Collect garbage after a test with real processes. Otherwise, the warning about an unclosed
+    pipe or socket would fail an unrelated later test.
+    """
+    yield
+    if request.node.get_closest_marker("real"):
+        gc.collect(1)
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--without-wording", action="store_true", help="Leave out the tests marked `wording`"

@@ -14,7 +14,7 @@ import sys
 import termios
 from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
-from typing import Final
+from typing import BinaryIO, Final
 
 from tui.routes.tunnel import RouteError
 
@@ -101,28 +101,42 @@ async def run_program(
         environment["SSH_ASKPASS_REQUIRE"] = "never"
     read_end, write_end = os.pipe()
     with open(read_end, "rb") as watched, open(write_end, "wb", buffering=0) as lifeline:  # noqa: ASYNC230
-        try:
-            transport, program = await asyncio.get_running_loop().subprocess_exec(
+        starting = asyncio.create_task(
+            asyncio.get_running_loop().subprocess_exec(
                 lambda: Subprocess(on_line),
                 *("/bin/sh", "-c", _WATCHDOG, "sh", stdin, os.path.abspath(path), *arguments[1:]),  # noqa: ASYNC240
                 stdin=watched,
                 start_new_session=not interactive,
                 env=environment,
             )
-        except OSError as error:
-            raise RouteError(f"cannot run {arguments[0]}: {error.strerror}") from None
+        )
         try:
+            # A cancelled `subprocess_exec` would leave its pipes open and the descendants running.
+            await asyncio.wait([starting])
+            try:
+                _, program = starting.result()
+            except OSError as error:
+                raise RouteError(f"cannot run {arguments[0]}: {error.strerror}") from None
             yield program
         finally:
-            if transport.get_returncode() is not None:
-                lifeline.write(b"\n")  # The process ID might be reused, so release the watchdog.
-            lifeline.close()
-            try:
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(program.exited.wait(), 2)
-            finally:
-                program.status = transport.get_returncode()
-                transport.close()
+            if not starting.done():
+                await asyncio.wait([starting])
+            if starting.exception() is None:
+                await _stop_program(*starting.result(), lifeline)
+
+
+async def _stop_program(
+    transport: asyncio.SubprocessTransport, program: Subprocess, lifeline: BinaryIO
+) -> None:
+    if transport.get_returncode() is not None:
+        lifeline.write(b"\n")  # The process ID might be reused, so release the watchdog.
+    lifeline.close()
+    try:
+        with suppress(TimeoutError):
+            await asyncio.wait_for(program.exited.wait(), 2)
+    finally:
+        program.status = transport.get_returncode()
+        transport.close()
 
 
 @contextmanager

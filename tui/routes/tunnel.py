@@ -232,8 +232,8 @@ class Tunnel:
     async def _cancel_tasks(self) -> None:
         """Cancel the tunnel's own tasks, and then any tasks that they have left behind.
 
-        The order matters while a program is starting. If asyncio's task that connects its pipes were
-        cancelled, `subprocess_exec` would wait forever for those pipes to close.
+        The order matters while a program is starting. If the tasks that start it and connect its
+        pipes were cancelled, those pipes would never close.
         """
         while remaining := asyncio.all_tasks() - {asyncio.current_task()}:
             tasks = remaining & self._tasks or remaining
