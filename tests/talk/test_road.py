@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.experiments.overlay.simulation import record_broadcast_traces
 from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.cli import BUNDLED_DECK
@@ -18,6 +19,7 @@ from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
 from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence, line_text
 from talk.deck.parser import open_deck
+from talk.stage.app import StageOptions
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
 from talk.stage.pair_worker import ExperimentWorkers
@@ -132,6 +134,12 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
     assert wrong == []
     assert len(report.claims) >= CLAIMS_MIN
     assert report.exit_status == 0
+
+
+@pytest.mark.slow
+def test_broadcast_on_the_overlay_slide_reaches_all_700_survivors() -> None:
+    _, _, disaster, _ = record_broadcast_traces(StageOptions().seed)
+    assert disaster.count_peers_reached_by(disaster.duration_us) == disaster.live_peer_count == 700
 
 
 async def check_on_simulated_nodes(seed: int) -> DeckReport:
