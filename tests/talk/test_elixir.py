@@ -20,6 +20,7 @@ needs_elixir = pytest.mark.skipif(
 
 
 @pytest.mark.slow
+@pytest.mark.real
 @needs_elixir
 @pytest.mark.parametrize(
     "words", [("format", "--check-formatted"), ("test", "--warnings-as-errors")], ids=" ".join
