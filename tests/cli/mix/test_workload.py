@@ -49,14 +49,15 @@ if System.get_env("MASTERLESS_NODE") == "1" do
   Agent.start(fn -> %{children: %{1 => child}} end, name: Jobs.ProcessesSupervisor)
 
   for {name, reason} <- [finished: :normal, closed: {:shutdown, :idle}, crashed: :bug] do
-    spawn(fn ->
-      :global.register_name(name, self())
+    pid = spawn(fn ->
       :net_kernel.monitor_nodes(true)
       receive do: ({:nodedown, _} -> :ok)
       if name == :finished, do: Horde.DynamicSupervisor.start_child(Jobs, %{id: 1, start: elem(child, 1)})
       Agent.update(Jobs.ProcessesSupervisor, &put_in(&1.children[name], child))
       exit(reason)
     end)
+    # Concurrent registrations back off for seconds, and the check ignores a name that is too new.
+    :global.register_name(name, pid)
   end
 end
 """
