@@ -6,8 +6,9 @@
 
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
 the node's opinion of its peers, `links` finds its broken links, `overload` finds dropped requests,
-and `placement` computes the rings. `availability`, `health` and `streams` turn the reports of all
-nodes into findings, `recovery` turns them into stages, and `evidence` states what they verify.
+`delivery` finds messages that don't arrive, and `placement` computes the rings. `availability`,
+`health` and `streams` turn the reports of all nodes into findings, `recovery` turns them into stages,
+and `evidence` states what they verify.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
 from tui.engines.cassandra.connection import Credentials
+from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
@@ -80,6 +82,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._names = NodeNames()
         self._estimator = LivenessEstimator()
         self._recovery = RepairTracker()
+        self._delivery = DeliveryTracker()
         self._state: ClusterState | None = None
         self._addresses: dict[NodeId, Address] = {}
         """The client address of each current or former member. A replaced node disappears from
@@ -168,7 +171,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return collect_health_evidence(self._state, self._access.user) if self._state else None
+        if self._state is None:
+            return None
+        return collect_health_evidence(self._state, self._delivery, self._access.user)
 
     def _rebuild_cluster_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""
@@ -194,6 +199,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
+        self._delivery.update(state.compared)
         self._poll_unhealthy_nodes_fully(state)
         return state
 
@@ -231,6 +237,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
         measuring = poll.unsettled or state.has_pending_estimate or is_waiting
+        if self._delivery.is_measuring:
+            measuring = True
+            self.poller.extend_fast_polling(self.schedule.slow_s)
         return replace(
             poll,
             unsettled=measuring,

@@ -247,6 +247,12 @@ class CassandraClient:
             at,
             bool(self._conditions),
             self._drops.update(inbound_rows, at),
+            processed_bytes={
+                name_of(row.address, row.port): row.processed_bytes
+                for row in inbound_rows
+                if row.address
+            },
+            requested_at=began_at,
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

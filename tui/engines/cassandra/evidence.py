@@ -8,6 +8,7 @@ from typing import Final
 from cluster.values.evidence import Caveat, Evidence, Replica, Requirement
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
+from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.placement import ANY_DC
 from tui.engines.cassandra.replies import (
     KNOWN_RELEASES,
@@ -19,13 +20,15 @@ from tui.engines.cassandra.state import ClusterState, ConsistencyLevel, Keyspace
 from tui.engines.cassandra.streams import operation_name
 from tui.engines.checks import quorum_size
 from tui.engines.grouping import sort_nodes
+from tui.engines.replication import MEASURING, WINDOW_TEXT
 from tui.view.format import joined, with_verb
 
 DEFAULT_ROLE: Final = "cassandra"
 """The role that logs in at QUORUM, regardless of `auth_read_consistency_level`."""
 _REPAIRED: Final = Caveat(
     "assumption",
-    "A replica without pending hints is assumed to be current, because only a repair compares data",
+    "A replica that receives its messages and has no pending hints is assumed to be current, "
+    "because only a repair compares data",
 )
 _OTHER_ROLES: Final = Caveat(
     "assumption",
@@ -33,12 +36,14 @@ _OTHER_ROLES: Final = Caveat(
 )
 
 
-def collect_health_evidence(state: ClusterState, user: str = "") -> Evidence:
+def collect_health_evidence(
+    state: ClusterState, delivery: DeliveryTracker, user: str = ""
+) -> Evidence:
     """Return the evidence of one poll. `user` is the role with which the adapter logs in."""
     members = () if _unknown_versions(state) else sort_nodes(state.members)
     probed = sort_nodes(state.reports.keys() - state.compared.keys())
     usable = sort_nodes(state.owners.keys() - state.down - state.withdrawn)
-    replicas = [_node_replica(state, name) for name in usable]
+    replicas = [_node_replica(state, delivery, name) for name in usable]
     requirements: list[Requirement] = []
     caveats = [_REPAIRED]
     for group in state.groups:
@@ -53,13 +58,18 @@ def collect_health_evidence(state: ClusterState, user: str = "") -> Evidence:
     return Evidence(members, tuple(requirements), probed=probed, caveats=tuple(caveats))
 
 
-def _node_replica(state: ClusterState, name: NodeId) -> Replica:
-    """Return the state of a running node's data. Hints are the only trace of missed writes."""
-    holders = [holder for holder, report in state.reports.items() if name in report.hints]
-    if not holders:
-        return Replica(name, "peer", "current")
-    reason = f"it has missed writes, for which {with_verb(holders, 'holds', 'hold')} hints"
-    return Replica(name, "peer", "behind", reason=reason, is_recovering=True)
+def _node_replica(state: ClusterState, delivery: DeliveryTracker, name: NodeId) -> Replica:
+    """Return the state of a running node's data, according to its messages and its hints."""
+    if senders := delivery.senders(name, "behind"):
+        reason = f"it hasn't processed messages from {joined(senders)} within {WINDOW_TEXT}"
+        step = "check its network, its disk and its load"
+        return Replica(name, "peer", "behind", reason=reason, next_step=step)
+    if holders := [holder for holder, report in state.reports.items() if name in report.hints]:
+        reason = f"it has missed writes, for which {with_verb(holders, 'holds', 'hold')} hints"
+        return Replica(name, "peer", "behind", reason=reason, is_recovering=True)
+    if delivery.senders(name, "unknown"):
+        return Replica(name, "peer", "unknown", reason=MEASURING)
+    return Replica(name, "peer", "current")
 
 
 def _keyspace_requirement(

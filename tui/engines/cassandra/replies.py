@@ -120,11 +120,23 @@ class InternodeOutboundRow(Struct, frozen=True):
     expired_count: int = 0
     connection_attempts: int = 0
     successful_connection_attempts: int = 0
+    expired_bytes: int = 0
+    overload_bytes: int = 0
+    error_bytes: int = 0
+
+    @property
+    def submitted_bytes(self) -> int:
+        """The size of all messages for the peer, whether they were sent, queued or dropped."""
+        dropped_bytes = self.expired_bytes + self.overload_bytes + self.error_bytes
+        return self.sent_bytes + self.pending_bytes + dropped_bytes
 
 
 class InternodeInboundRow(Struct, frozen=True):
     expired_count: int
     """Number of messages from one peer that the node dropped, because their timeout had passed."""
+    address: str = ""
+    port: int = 0
+    processed_bytes: int = 0
 
 
 class HintRow(Struct, frozen=True):
@@ -308,6 +320,10 @@ class NodeReport(Struct, frozen=True):
     """Whether the node was asked only about itself. It then lists no other members or owners."""
     drops: bool | None = False
     """Whether the node keeps dropping messages from its peers, or None if that isn't known yet."""
+    processed_bytes: dict[NodeId, int] = {}
+    """The total size of the messages from each peer that the node has processed."""
+    requested_at: int = 0
+    """Time at which the poll began. It ended at `at`."""
 
     @property
     def name(self) -> NodeId:

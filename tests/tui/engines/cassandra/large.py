@@ -80,6 +80,7 @@ class LargeCluster:
                 "heartbeat": 5_000 + heartbeat, "status_with_port": f"NORMAL,{self._tokens[host][0]}",
                 "schema": "5d1f0c3e-0000-3000-8000-000000000000", "rpc_ready": "true", "load": "1000.0",
                 "native_address_and_port": f"{host}:{self.announced_port}", "sent_count": 9, "sent_bytes": 900,
+                "processed_bytes": 900, "expired_bytes": 0, "overload_bytes": 0, "error_bytes": 0,
                 "pending_bytes": 0, "active_connections": 2, "expired_count": 0,
                 "connection_attempts": 2, "successful_connection_attempts": 2,
             }  # fmt: skip

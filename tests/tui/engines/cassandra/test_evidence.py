@@ -8,6 +8,7 @@ pytest.importorskip("cassandra")
 
 from tests.tui.engines.cassandra.scenarios import LOCAL, N1, N2, N3, N4, N7, SETTINGS, rows, start
 from tests.tui.engines.scenario import Session
+from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence
 from tui.status.state.requirements import fault_tolerance, replicas_in_state
 
@@ -43,5 +44,5 @@ async def test_the_default_role_logs_in_at_quorum(session: Session) -> None:
         tables[SETTINGS].append({"name": "auth_read_consistency_level", "value": "ONE"})
     await cluster.look()
     for user, is_fragile in (("monitor", False), ("cassandra", True)):
-        evidence = collect_health_evidence(cluster._adapter._state, user)
+        evidence = collect_health_evidence(cluster._adapter._state, DeliveryTracker(), user)
         assert bool(fault_tolerance(evidence).single_points) == is_fragile
