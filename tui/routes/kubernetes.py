@@ -18,6 +18,7 @@ from time import monotonic
 from typing import Final
 
 from tui.routes.diagnostics import KubectlLogParser, forwarded_port
+from tui.routes.logins import LoginSchedule
 from tui.routes.options import AddressMap, HostPort, PodSelection
 from tui.routes.pods import Pod, find_pod, parse_pods
 from tui.routes.programs import login_printer_and_timeout, run_program
@@ -51,6 +52,8 @@ class _PortForward:
         self.error: OSError | None = None
         self.decided = asyncio.Event()
         """Set while either `port` or `error` is."""
+        self.logins = LoginSchedule()
+        """Limits the restarts after an error, because each one runs the credential plugin."""
 
 
 class KubernetesTunnel(Tunnel):
@@ -163,7 +166,9 @@ class KubernetesTunnel(Tunnel):
             raise RouteError(f"more than {FORWARDS_MAX} ports would be forwarded")
         forward = self._forwards.setdefault(key, _PortForward())
         if forward.task is None or forward.task.done():
-            forward.task = self._tasks.spawn(self._supervise_forward(forward, pod, target))
+            is_due = forward.logins.try_start(monotonic())
+            if is_due or forward.error is None:
+                forward.task = self._tasks.spawn(self._supervise_forward(forward, pod, target))
         if not forward.decided.is_set():
             self._starting.setdefault(forward, monotonic())
             await forward.decided.wait()

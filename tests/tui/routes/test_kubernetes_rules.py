@@ -114,6 +114,25 @@ async def test_refusal_inside_the_pod_blames_the_node_and_is_remembered(kubectl)
         assert list(tunnel.doubts) == [DB]
 
 
+async def test_forward_to_a_dead_server_backs_off_and_recovers(kubectl, monkeypatch):
+    monkeypatch.setattr("tui.routes.kubernetes.RETRY_S", 0)
+    kubectl.refusing = True
+    async with established() as tunnel:
+        end = kubectl.now + 30
+        while kubectl.now < end:
+            with pytest.raises(ConnectionRefusedError):
+                await tunnel._connect(DB)
+            await until(lambda: len(tunnel._tasks) == 1)
+            kubectl.now += 1
+        assert kubectl.count("port-forward") == 5
+        kubectl.refusing = False
+        kubectl.now += 10
+        with pytest.raises(ConnectionRefusedError):
+            await tunnel._connect(DB)
+        await until(lambda: tunnel._open_ports)
+        await tunnel._connect(DB)
+
+
 async def test_forward_that_cannot_start_blames_the_route(kubectl):
     async with established() as tunnel:
         kubectl.denied = True
