@@ -48,6 +48,15 @@ def canonical_host(host: str) -> str:
     return host if route is None else route.canonical_host(host)
 
 
+def silence_causes(direct_causes: str = "paused or hung") -> str:
+    """Return the possible states of a node that accepts a connection but doesn't respond. A
+    forwarded port accepts connections even if the node's host is down.
+    """
+    route = current_route()
+    is_forwarded = route is not None and route.maps_addresses
+    return f"down, {direct_causes}" if is_forwarded else direct_causes
+
+
 @contextmanager
 def use_route(route: Route, *, all_threads: bool = False) -> Generator[None]:
     """Send the connections of the current context through `route`. With `all_threads`, the route

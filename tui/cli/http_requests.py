@@ -7,6 +7,7 @@ from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from cluster.client.routing import silence_causes
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.errors import (
@@ -168,7 +169,7 @@ def _no_response_error(
         )
     elif error.sent and error.kind == "timeout":
         kind = "hangs"
-        advice = "The process might be paused or hung. Try the HTTP address of another node."
+        advice = f"The process might be {silence_causes()}. Try the HTTP address of another node."
         message = f"{address} accepted the connection but did not respond. {advice}"
     elif isinstance(cause, HTTPException):
         ways = (

@@ -63,7 +63,10 @@ def silent_mapped_port_finding() -> Finding:
     """Return a notice that a timeout doesn't prove that a node is running."""
     short = "A silent node behind --map might also be down"
     text = f"{short}, because a forwarded port always accepts connections"
-    return Finding("route-uncertain", text, alarm=False, short=short, subcode="node-or-route")
+    step = "check that its host and the forward are up"
+    return Finding(
+        "route-uncertain", text, alarm=False, short=short, next_step=step, subcode="node-or-route"
+    )
 
 
 def suggest_tunnel_options(addresses: Sequence[str]) -> str:

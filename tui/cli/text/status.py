@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
@@ -251,7 +252,7 @@ def _recovery_advice(report: Status) -> list[str]:
     if stuck:
         verb, processes = ("is", "its process") if len(stuck) == 1 else ("are", "their processes")
         lines.append(
-            f"{joined(stuck, len(stuck))} {verb} paused or hung: run kill -CONT on {processes}."
+            f"{joined(stuck, len(stuck))} {verb} {silence_causes()}: run kill -CONT on {processes}."
         )
     silent = (node.name for node in report.nodes if node.state == "suspect" and not node.reporting)
     if suspects := [NodeId(name) for name in silent if name not in misconfigured]:

@@ -14,6 +14,7 @@ from msgspec.msgpack import encode
 from msgspec.structs import replace
 
 from cluster.client.connections import open_streams, resolve_host
+from cluster.client.routing import silence_causes
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.errors import (
@@ -229,7 +230,7 @@ class SerfAgent:
             await self.close()
             if not isinstance(error, TimeoutError):
                 raise self._closed_error() from None
-            message = f"{self.address} {UNRESPONSIVE}: its agent is paused or hung"
+            message = f"{self.address} {UNRESPONSIVE}: its agent is {silence_causes()}"
             if not self.name:  # The server has not identified itself as a Serf agent yet.
                 message += ", or this is not its RPC port (7373)"
             raise SerfError(message, "timeout") from None

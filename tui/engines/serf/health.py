@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError
@@ -84,7 +85,7 @@ def _failed_agent_finding(agent: FailedAgent, name: NodeId, alive: set[NodeId]) 
         return None
     if error.kind == "timeout":
         impact = f"{name} {UNRESPONSIVE}"
-        short = "its agent is paused or hung"
+        short = f"its agent is {silence_causes()}"
         cause, subcode = f"{short}; peers report it as alive", "agent-stuck"
     else:
         impact = f"{name} is unreachable"

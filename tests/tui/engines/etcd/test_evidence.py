@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from tests.tui.engines.etcd.recorded import Recorded
-from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part
+from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part, shorten
 from tui.engines.etcd.client import RANGE, STATUS
 from tui.engines.poll import Poll
 from tui.status.state.requirements import replicas_in_state
@@ -47,6 +47,18 @@ async def test_dead_member_is_not_usable(cluster: Recorded) -> None:
 async def test_member_between_two_unconnected_members_is_needed(cluster: Recorded) -> None:
     part(cluster, AT_N1, AT_N3)
     assert (("n2",), 1) in requirements(await poll_of(cluster))
+
+
+@pytest.mark.wording
+async def test_silent_address_might_be_a_moved_member(cluster: Recorded, monkeypatch) -> None:
+    shorten(monkeypatch, 0.5, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
+    cluster.answers["9"] = dict(cluster.answers[AT_N2])
+    kill(cluster, AT_N2)
+    kill(cluster, AT_N3)
+    cluster.named, cluster.paused = [AT_N1, "9"], {"9"}
+    finding = (await poll_of(cluster)).findings[0]
+    assert f":{cluster.port('9')} accepts connections" in finding.cause
+    assert finding.next_step.startswith("if a member's address has changed")
 
 
 @pytest.mark.parametrize("version", ["3.40.0", "4.0.0", ""])

@@ -98,6 +98,9 @@ class Recorded:
         self.wanted = "1"
         """The value of the setting `min-replicas-to-write` on every node."""
 
+        self.settings: dict[str, str] = {}
+        """The other settings that `CONFIG GET` may read on every node."""
+
         self.shards: list[object] = []
         """The reply of every node to `CLUSTER SHARDS`."""
 
@@ -158,6 +161,8 @@ class Recorded:
                 return ["min-replicas-to-write", self.wanted]
             case "CLIENT LIST TYPE normal":
                 return "\n".join(node.clients)
+            case _ if (name := asked.removeprefix("CONFIG GET ")) in self.settings:
+                return [name, self.settings[name]]
             case _ if asked.startswith("ACL DRYRUN"):
                 return node.dry_run
             case _:

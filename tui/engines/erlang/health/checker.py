@@ -24,6 +24,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.routing import silence_causes
 from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
@@ -167,7 +168,7 @@ def _report_hung_nodes(states: NodeStates, names: frozenset[NodeId]) -> Iterator
         impact = f"Calls to {joined(nodes)} hang"
         subject = "it is" if len(names) == 1 else "they are"
         detection_s = max(state.detection_s for state in states.values())
-        short = f"{subject} paused or hung"
+        short = f"{subject} {silence_causes()}"
         cause = short
         if all(names.issubset(state.connected) for state in states.values()):
             cause += f"; peers will detect this within {detection_s} s"
@@ -209,7 +210,7 @@ def _check_absent_seed_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]
             yield Finding(
                 "member-away",
                 f"{name} is unreachable",
-                "it is paused or hung" if name in unreachable.hung else cause,
+                f"it is {silence_causes()}" if name in unreachable.hung else cause,
                 (name,),
                 short_cause=unreachable.short_causes.get(name, ""),
                 subcode="node-unreachable",

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Set
 from itertools import combinations
 from typing import Final, NamedTuple
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import ShellSyntax, shell_language_of
@@ -66,7 +67,7 @@ def find_hanging_operations(states: NodeStates, stuck: frozenset[NodeId]) -> Ite
         impact = f"Mnesia reads and writes{table_suffix} hang"
     else:
         impact = f"Mnesia writes{table_suffix} and reads of {_format_tables(reads)} hang"
-    paused = f"{with_verb(sorted(hung), 'is', 'are')} paused or hung"
+    paused = f"{with_verb(sorted(hung), 'is', 'are')} {silence_causes()}"
     pronoun = _it_or_them(hung)
     memory_only = {
         name for name in writes if _would_lose_table(tables[name], hung, tables[name].copies)
@@ -417,7 +418,7 @@ def find_missing_replicas(states: NodeStates, unreachable: UnreachableNodes) -> 
     missing = {*_missing_replica_nodes(states)}.difference(*(finding.nodes for finding in refused))
     still = f"{joined(sorted(states))} still {'responds' if len(states) == 1 else 'respond'}"
     if silent := sorted(missing & unreachable.hung):
-        impact = f"{with_verb(silent, 'is', 'are')} paused or hung; {still}"
+        impact = f"{with_verb(silent, 'is', 'are')} {silence_causes()}; {still}"
         restart = f"kill and restart {_it_or_them(silent)}"
         yield Finding(
             "copies-missing",

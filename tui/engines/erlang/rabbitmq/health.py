@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster, QueueAvailability
@@ -271,7 +272,7 @@ def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
             step = "resume the process if it is paused, and otherwise restart it"
         yield Finding(
             "member-away",
-            f"RabbitMQ is paused or hung on {joined(dropped)}",
+            f"RabbitMQ is {silence_causes()} on {joined(dropped)}",
             "the other brokers have disconnected",
             tuple(dropped),
             next_step=step,

@@ -7,7 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.checks import lost_quorum_finding
 from tui.engines.errors import UNRESPONSIVE
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
@@ -38,7 +40,7 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
             finding, cause=finding.cause if step else f"{finding.cause}; {poll.outage_text}", nodes=names,
             must_start=must_start, next_step=step, short_step=poll.quorum_advice(with_addresses=False)[0],
         )  # fmt: skip
-        yield CandidateFinding(finding)
+        yield CandidateFinding(_with_unidentified_servers(finding, poll))
     elif not poll.leader:
         short = poll.outage_text or "all members are up"
         cause = f"{short}, and no leader has been elected yet"
@@ -46,6 +48,23 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
             "queries-refused", REFUSED_ALL, cause, names, short_cause=short, subcode="no-leader"
         )
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
+
+
+def _with_unidentified_servers(finding: Finding, poll: PollResult) -> Finding:
+    """Add that members which seem to be down might be running at new addresses. Such a member can't
+    identify itself, because it serves no client until it has a quorum.
+    """
+    if not (poll.unidentified and poll.down - poll.hung and finding.next_step):
+        return finding
+    addresses = [NodeId(address) for address in poll.unidentified]
+    silent = with_verb(addresses, UNRESPONSIVE, "accept connections but do not respond")
+    restore = "if a member's address has changed, restore the old one"
+    return replace(
+        finding,
+        cause=f"{finding.cause}; {silent}, like a member that has restarted at a new address",
+        next_step=f"{restore}; otherwise, {finding.next_step}",
+        short_step="check for changed addresses",
+    )
 
 
 def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -90,10 +109,11 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
-        short = f"{'it is' if one else 'they are'} paused or hung"
+        short = f"{'it is' if one else 'they are'} {silence_causes()}"
         # A member that has started serves no client until it has reached its peers.
         if poll.hung & poll.down:
-            short = f"{'it is' if one else 'they are'} paused, hung or unable to join"
+            causes = silence_causes("paused, hung or unable to join")
+            short = f"{'it is' if one else 'they are'} {causes}"
             step = f"{step} if paused; otherwise, {CHECK_PEER_URLS}"
         cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
         due = f"If paused, {joined(names)} will respond again once resumed (kill -CONT)"
@@ -117,7 +137,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             "queries-refused", impact, cause, tuple(names), next_step=step, subcode="majority-hung"
         )
         if len(left) >= poll.quorum_size:
-            short = f"the leader {joined(names)} is paused or hung"
+            short = f"the leader {joined(names)} is {silence_causes()}"
             finding = replace(
                 finding,
                 cause=f"{short}; the other members are electing a new leader",

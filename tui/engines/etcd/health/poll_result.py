@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
+from cluster.client.routing import silence_causes
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.members import NOBODY, Address, NodeId
 from tui.engines.checks import quorum_size
@@ -53,6 +54,8 @@ class PollResult(NamedTuple):
     """Members that are running and have a leader, but don't complete authenticated requests."""
     etcdctl: str = "etcdctl"
     """The command that reaches this cluster, for use in advice."""
+    unidentified: tuple[Address, ...] = ()
+    """Specified addresses that accept connections, have never responded, and match no member."""
 
     def names_of(self, ids: Iterable[MemberId]) -> list[NodeId]:
         return sorted(self.names[id_] for id_ in ids)
@@ -152,7 +155,7 @@ class PollResult(NamedTuple):
             f"{with_verb(self.names_of(ids), 'is', 'are')} {state}"
             for ids, state in (
                 (old, "down"),
-                (self.hung - self.waiting, "paused or hung"),
+                (self.hung - self.waiting, silence_causes()),
                 (self.partitioned, "partitioned"),
                 (self.replaced, "in another cluster"),
                 (new, "added but not started"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
 
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
@@ -10,6 +11,7 @@ from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.grouping import group_pairs
+from tui.engines.redis.elections import data_age_s, is_data_too_old
 from tui.engines.redis.health.queries import is_electable, voting_master_ids
 from tui.engines.redis.health.rejections import (
     MAY_WRITE,
@@ -26,7 +28,8 @@ from tui.view.format import joined, with_verb
 _GOOD_REPLICAS = "min_slaves_good_slaves"
 """The `INFO` field that exists only if `min-replicas-to-write` is set."""
 _FULL_COVERAGE = (
-    "All other slots then fail too (CLUSTERDOWN), unless cluster-require-full-coverage is no"
+    "All other slots then fail too (CLUSTERDOWN), unless cluster-require-full-coverage is no and a "
+    "majority of the masters remains"
 )
 
 
@@ -101,6 +104,11 @@ def _shard_requirements(
         if r.id not in candidates
     ]
     outdated = {id_ for id_ in candidates if id_ in states and states[id_].state != "current"}
+    empty = {id_ for id_ in candidates if data_age_s(poll.info_of(id_)) == inf}
+    if empty:
+        notes.append(f"{joined(poll.names_of(empty))} could be elected without having synchronized")
+        candidates = [id_ for id_ in candidates if id_ not in empty]
+        outdated |= empty
     if len(poll.masters) > 1 and not outdated:  # Redis promotes an outdated replica too.
         notes.append(_FULL_COVERAGE)
     nodes = tuple(poll.names_of((*own, *candidates)))
@@ -162,6 +170,7 @@ def skipped_failover_checks(poll: PollResult) -> Iterator[SkippedCheck]:
         id_ for id_, answer in poll.answers.items()
         if answer.own_entry.master in poll.answers and is_link_down(answer) is not False
         and answer.info.get("master_link_down_since_seconds", "").isdigit()
+        and not is_data_too_old(answer.info)
     ]  # fmt: skip
     if stale:
         reason = "it depends on cluster-replica-validity-factor"

@@ -9,9 +9,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState
 from tui.engines.findings import CandidateFinding
+from tui.engines.redis.elections import (
+    IDLE_LINK_S,
+    NODE_TIMEOUT,
+    data_age_limit_s,
+    data_age_s,
+    is_data_too_old,
+    is_link_up,
+)
 from tui.engines.redis.health.advice import (
     CHECK_BUS,
     SCRIPT_ENDS,
@@ -23,7 +32,7 @@ from tui.engines.redis.health.advice import (
     rejected_queries_finding,
 )
 from tui.engines.redis.health.ownership import check_incomplete_slot_tables, slots_unknown_to
-from tui.engines.redis.replies import NodeEntry, SlotRange
+from tui.engines.redis.replies import NodeEntry, SlotRange, int_or_zero
 from tui.engines.redis.slots import (
     BUSY_OUTAGES,
     FULL,
@@ -42,6 +51,8 @@ from tui.view.format import joined, with_verb
 
 ELECTED_US: Final = 60_000_000
 """How long after a master's last sign of life a failover is still expected."""
+ELECTION_TIMEOUTS: Final = 6
+"""Node timeouts that cover the detection of a failure, a lost election and the next attempt."""
 UNNOTICED: Final = "-unnoticed"
 """The suffix of the subcode while the peers of a silent master still mark it as alive."""
 
@@ -280,6 +291,10 @@ def _diagnose_down_masters(
     else:
         able = poll.names_of(r.id for item in successors.values() for r in item)
         subcode, prospect = "failover-expected", f"{joined(able)} can take over{over}"
+        if any(all(_may_be_too_old(poll, r) for r in item) for item in successors.values()):
+            prospect = (
+                f"{joined(able)} might take over{over} if cluster-replica-validity-factor allows it"
+            )
     down = (*(m.id for m in unavailable), *_down_replica_ids(poll, orphans))
     causes = (*describe_down_nodes(poll, down), prospect)
     finding = rejected_queries_finding(subcode, ", ".join(causes), clauses[0])
@@ -303,8 +318,9 @@ def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
         outage = "busy-script" if poll.is_busy(id_) else poll.outages.get(id_, "refused")
         outage = "cut-off" if poll.is_up_but_marked_dead(id_) else outage
         states[outage if outage in states else "refused"].append(id_)
+    texts = _DOWN_TEXT | {"hung": silence_causes()}
     return [
-        f"{with_verb(poll.names_of(group), 'is', 'are')} {_DOWN_TEXT[state]}"
+        f"{with_verb(poll.names_of(group), 'is', 'are')} {texts[state]}"
         for state, group in states.items()
         if group
     ]
@@ -313,17 +329,25 @@ def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
 def is_electable(poll: PollResult, replica: NodeEntry) -> bool:
     """Return whether Redis can elect this replica.
 
-    Redis doesn't elect a replica that has `nofailover` or has never synced, or one that is too far
-    behind. That limit is a setting, so a replica that hasn't been elected within `ELECTED_US` is
-    assumed to be ineligible.
+    Redis doesn't elect a replica that has `nofailover`, or whose data is too old. Not every obstacle
+    is visible, so a replica whose election is overdue is assumed to be ineligible.
     """
     own = poll.answers[replica.id].own_entry if replica.id in poll.answers else replica
     flags = replica.flags | own.flags
     if poll.is_dead(replica.id) or replica.id in poll.outages or "nofailover" in flags:
         return False
-    master = poll.lines.get(replica.master)
-    if master is not None and 0 < master.last_pong_us < poll.at - ELECTED_US:
+    master, info = poll.lines.get(replica.master), poll.info_of(replica.id)
+    timeout_us = 1_000 * int_or_zero(info.get(NODE_TIMEOUT, ""))
+    overdue_us = max(ELECTED_US, ELECTION_TIMEOUTS * timeout_us)
+    if master is not None and 0 < master.last_pong_us < poll.at - overdue_us:
         return False
+    if is_link_up(info) and replica.master in poll.answers:
+        return True  # The master's stop can close a stalled link, which resets the age.
+    return not is_data_too_old(info)
+
+
+def _may_be_too_old(poll: PollResult, replica: NodeEntry) -> bool:
+    """Return whether a replica lost its master well before the failure, and its limit is unknown."""
     info = poll.info_of(replica.id)
-    since = info.get("master_link_down_since_seconds", "0")
-    return info.get("master_link_status", "up") == "up" or since.isdigit()
+    failed_s = (poll.at - poll.last_pong_us(replica.master)) / 1e6
+    return data_age_limit_s(info) is None and data_age_s(info) > failed_s + IDLE_LINK_S

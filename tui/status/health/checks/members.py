@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us
 from cluster.api.http_client import HANGS, REFUSES
+from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.silent_nodes import silent_nodes_finding
@@ -36,7 +37,7 @@ def check_member_states(assessment: Assessment) -> Iterator[Finding]:
         label = state
         hung = [node_state(view, name, now).hung for name in names]
         if all(hung):
-            label = "paused or hung"
+            label = silence_causes()
         elif any(hung):
             label = "dead or hung"
         summary = short = member_state_text(label, names, max_names=5)

@@ -1,0 +1,74 @@
+"""Tests of the age of a replica's data beyond which Redis doesn't elect the replica."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.engines.redis.recorded import Recorded, others_answer
+from tests.tui.engines.redis.scenarios.outages import FAILOVER
+from tui.cli.text.status_report import predict_outage
+
+
+def settings(factor: int = 10, timeout_ms: int = 2_000) -> dict[str, str]:
+    """Return the settings of a replica. By default, its data may be 32 seconds old."""
+    return {
+        "cluster-node-timeout": str(timeout_ms),
+        "cluster-replica-validity-factor": str(factor),
+        "repl-ping-replica-period": "10",
+    }
+
+
+def disconnected(seconds: int) -> dict[str, str]:
+    return {"master_link_status": "down", "master_link_down_since_seconds": str(seconds)}
+
+
+def stalled(seconds: int) -> dict[str, str]:
+    return {"master_link_status": "up", "master_last_io_seconds_ago": str(seconds)}
+
+
+def with_dead_master(patch: pytest.MonkeyPatch, link: dict[str, str], dead_s: int) -> Recorded:
+    ids = {letter: letter * 40 for letter in "abcd"}
+    cluster = Recorded(patch, FAILOVER.format(**ids, flags="", third="", ago=dead_s * 1_000))
+    others_answer(cluster, 7003, 7004)
+    cluster.answers["127.0.0.1:7004"].info |= link
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("link", "config", "dead_s", "is_expected"),
+    [
+        (disconnected(32), settings(), 6, True),
+        (disconnected(33), settings(), 6, False),
+        (stalled(32), settings(), 6, True),
+        (stalled(33), settings(), 6, False),
+        (disconnected(900), settings(factor=0), 6, True),
+        (disconnected(-1), settings(factor=0), 6, True),
+        (disconnected(-1), settings(), 6, False),
+        (disconnected(-1), {}, 6, False),
+        (disconnected(61), settings(timeout_ms=60_000), 61, True),
+        (disconnected(61), settings(factor=0), 61, False),
+    ],
+)
+async def test_failover_depends_on_the_age_of_the_data(
+    monkeypatch, link, config, dead_s, is_expected
+) -> None:
+    cluster = with_dead_master(monkeypatch, link, dead_s)
+    cluster.settings = config
+    subcode = (await cluster.look()).reasons[0].subcode
+    assert ("failover-expected" if is_expected else "no-candidate") in subcode
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("age_s", "verb"), [(6, "can"), (40, "might")])
+async def test_old_copy_is_in_doubt_without_the_settings(monkeypatch, age_s, verb) -> None:
+    cluster = with_dead_master(monkeypatch, disconnected(age_s), 6)
+    assert f"r7004 {verb} take over" in (await cluster.look()).reasons[0].cause
+
+
+@pytest.mark.parametrize(("age_s", "factor"), [(40, 10), (-1, 0)])
+async def test_master_of_an_expired_or_empty_copy_must_not_stop(monkeypatch, age_s, factor) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    cluster.settings = settings(factor)
+    cluster.answers["127.0.0.1:7804"].info |= disconnected(age_s)
+    await cluster.look(4)
+    assert predict_outage(cluster.view, cluster.at, ["r7801"]).outcome == "fails"
