@@ -68,6 +68,8 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """Whether masterless runs the nodes and injects their faults, as `mix` does. Such a cluster has
     no address for other commands.
     """
+    term_name: str = "term"
+    """The system's own word for the number that each election increases."""
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

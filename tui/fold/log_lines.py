@@ -461,7 +461,7 @@ def describe_master_chosen(payload: MasterChosen, fact: Fact, draft: ViewDraft) 
     text = f"follows {payload.master}" if payload.master else f"has no {_master_role_name(draft)}"
     if payload.master == fact.node:
         text = "considers itself the master"
-    in_term = f" in term {payload.term}" if payload.term else ""
+    in_term = f" in {traits_of(draft.nodes).term_name} {payload.term}" if payload.term else ""
     return Phrase(f"{text}{in_term}: {payload.why}", "plain" if payload.master else "warn")
 
 

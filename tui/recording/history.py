@@ -18,7 +18,7 @@ from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery
 from tui.recording.timeline import FactTimeline
 from tui.status.health.findings import assess_health
-from tui.status.health.incidents import down_since_first_poll
+from tui.status.health.incidents import detected_before_first_poll
 from tui.status.health.table import RANKS, rule_for
 from tui.status.state.observed import time_to_display
 from tui.status.state.system import engine_info, has_suspect_state
@@ -30,6 +30,8 @@ CONNECTING_US: Final = 1_000_000
 """Microseconds at the start of a recording in which the recorder is still finding the nodes."""
 IDLE_US: Final = 30_000_000
 """Microseconds without a fact after which the findings no longer change."""
+BRIEF_US: Final = 3_000_000
+"""Microseconds for which differing or changing member states are a normal part of gossip."""
 _EVENT_KINDS: Final = (
     "fault.", "suspect", "dead", "removed", "left", "forgotten", "alive", "rejoined", "follows",
     "slots", "proc.state",
@@ -69,6 +71,8 @@ class RecordedHistory(Struct):
     events: dict[EventLine, None] = {}
     undated: set[tuple[NodeId, int]] = set()
     """The subject and the start of each incident whose node was down from the first poll."""
+    has_alarms: bool = True
+    """Whether the source shows alarms. If it doesn't, the impact is unknown."""
 
 
 def read_history(
@@ -132,13 +136,40 @@ def _add_view(history: RecordedHistory, view: ClusterView) -> None:
         ended = (each for each in history.incidents if each.ended and each.began <= oldest)
         dropped = [each for each in ended if (each.subject, each.began) not in current]
         history.incidents = [*dropped, *view.incidents]
-        undated = (each for each in view.incidents if down_since_first_poll(view, each))
+        undated = (each for each in view.incidents if detected_before_first_poll(view, each))
         history.undated.update((each.subject, each.began) for each in undated)
     for recovery in view.observed.recoveries:
         history.recoveries[recovery.subject, recovery.began] = recovery
     if view.events is not history.view.events:
         history.events |= timeline_events(view)
     history.view = view
+
+
+def notable_impacts(impacts: Sequence[Impact]) -> list[Impact]:
+    """Omit the brief alarms that only show the news of a failure spreading: a disagreement, and a
+    state that a node passes through. `impacts` is sorted by start.
+    """
+    disagreements: list[Impact] = []  # One period can have many alarms, as nodes change sides.
+    for impact in (each for each in impacts if each.code == "views-differ"):
+        if not disagreements or 0 < disagreements[-1].ended < impact.began:
+            disagreements.append(replace(impact))
+        elif disagreements[-1].ended:
+            disagreements[-1].ended = impact.ended and max(impact.ended, disagreements[-1].ended)
+    brief = [each for each in disagreements if _is_brief(each)]
+    absences = {(n, i.began) for i in impacts if i.code == "member-away" for n in i.nodes}
+
+    def is_transient(impact: Impact) -> bool:
+        if impact.code == "views-differ":
+            return any(each.began <= impact.began < each.ended for each in brief)
+        if impact.code == "member-away" and impact.nodes and not impact.cause:
+            return _is_brief(impact) and all((n, impact.ended) in absences for n in impact.nodes)
+        return False
+
+    return [impact for impact in impacts if not is_transient(impact)]
+
+
+def _is_brief(impact: Impact) -> bool:
+    return not impact.began_earlier and 0 < impact.ended < impact.began + BRIEF_US
 
 
 def merged_impacts(impacts: Sequence[Impact]) -> list[Impact]:

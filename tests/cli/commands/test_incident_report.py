@@ -6,14 +6,18 @@ import json
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.values.findings import ROUTE_FAILED, Finding
 from cluster.values.members import MemberState, NodeId
 from masterless import main
+from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incident_report import incident_report
+from tui.cli.text.incidents import history_of_running_nodes
 from tui.engines.etcd.adapter import EtcdAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.recording.history import read_history
+from tui.recording.reader import Recording
 from tui.recording.timeline import FactTimeline
 from tui.sources.poll_facts import PollDiffer
 from tui.view.pack import ChunkFacts
@@ -97,3 +101,44 @@ def test_unusable_argument_is_an_error(argument, status, capsys) -> None:
 def test_each_cause_follows_the_impact_that_it_explains() -> None:
     history = read_history(PolledTimeline(None, None, FULL, None))
     assert f"- {FULL.impact}: {FULL.cause}" in incident_report(history, [])
+
+
+@pytest.mark.parametrize(("seconds", "is_listed"), [(1, False), (5, True)])
+def test_only_a_lasting_disagreement_is_an_impact(seconds: int, is_listed: bool) -> None:
+    shifting = [Finding("views-differ", f"Dispute {n}", subcode=str(n)) for n in range(seconds)]
+    history = read_history(PolledTimeline(None, None, *shifting, None))
+    assert len(history.impacts) == seconds
+    assert ("Dispute 0" in "".join(incident_report(history, []))) == is_listed
+
+
+def test_brief_state_of_a_node_is_omitted_only_if_another_follows() -> None:
+    states = [Finding("member-away", f"e1 is {s}", "", (NODE,), subcode=s) for s in ("off", "dead")]
+    text = "".join(incident_report(read_history(PolledTimeline(None, None, *states, None)), []))
+    assert "e1 is off" not in text
+    assert "e1 is dead" in text
+
+
+def test_long_timeline_keeps_the_failover_in_its_middle() -> None:
+    with Recording(REDIS) as recording:
+        history = read_history(recording)
+    takeover = next(event for event in history.events if event.kind == "slots")
+    for offset in range(-10, 10):
+        other = replace(takeover, at=takeover.at + offset, kind="suspect", text=str(offset))
+        history.events[other] = None
+    assert takeover.text in "".join(incident_report(history, []))
+
+
+def test_plain_text_uses_the_stage_names_of_the_system(capsys) -> None:
+    main(["incidents", str(REDIS)])
+    words = capsys.readouterr().out.split()
+    assert "PFAIL" in words
+    assert "suspected" not in words
+
+
+@pytest.mark.wording
+def test_impact_is_unknown_without_a_recording() -> None:
+    with Recording(TESTS / "tui/recording/killed-n3.rec") as recording:
+        facts = [f for n in range(len(recording.starts)) for f in recording.read_chunk(n).facts]
+    failures = FailureHistory(facts=facts, reporting=[], silent=[], forgotten={})
+    lines = incident_report(history_of_running_nodes(failures, facts[-1].at), [])
+    assert lines[lines.index("### Impact") + 2].startswith("Unknown")

@@ -13,6 +13,8 @@ from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Wa
 from tui.cli.text.status_report import build_status
 from tui.dashboard.options import DashboardOptions, startup_progress_text
 from tui.engines.serf.adapter import SerfAdapter
+from tui.scene import Scene
+from tui.screens.recovery import screen as recovery
 from tui.sources.simulated import SimSource
 from tui.status.health.verdict import verdict
 from tui.view.model import ClusterView
@@ -149,7 +151,7 @@ def test_master_that_returns_is_not_described_as_joining():
     assert {
         "m2 saw m1 rejoin after a restart",
         "m2 saw m1 become a replica of s1",
-        "m1 follows s1 in term 2: it is now a replica",
+        "m1 follows s1 in epoch 2: it is now a replica",
     } <= set(failover.lines(story))
     tables = dict.fromkeys(failover.NAMES, failover.SWAPPED)
     for _ in range(130):
@@ -173,3 +175,13 @@ async def test_notices_when_a_simulation_is_paused_and_resumed():
     source = SimSource(Setup(5, 4), 1.0)
     notices = [source.press("freeze", source.now) for _ in range(2)]
     assert notices == ["Simulation paused.", "Simulation resumed."]
+
+
+def test_failover_before_the_first_poll_is_not_measured():
+    story = failover.Story()
+    story.at = 14_000_000
+    for _ in range(3):
+        story.look(DEAD, dict.fromkeys(failover.NAMES, AFTER))
+    lines = recovery.paint(Scene(story.view, story.at), 120, 36).lines()
+    assert max(line.count("not measured") for line in lines) == 5
+    assert "not needed" not in "".join(lines)

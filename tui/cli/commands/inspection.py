@@ -381,6 +381,7 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
 def incidents_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text import incidents
     from tui.cli.text.json_text import to_json
+    from tui.status.state.system import traits_of
 
     if isinstance(args.address, Path):
         history, damage = _read_recorded_history(args.address)
@@ -400,7 +401,8 @@ def incidents_command(args: argparse.Namespace) -> ExitStatus:
 
         print_result(incident_report(history, notes))
     else:
-        print_result(to_json(report) if args.json else incidents.incidents_text(report))
+        titles = traits_of(history.view.nodes).stage_titles
+        print_result(to_json(report) if args.json else incidents.incidents_text(report, titles))
     is_open = report.open or any(not impact.ended for impact in report.impacts)
     return EXIT_FAILURE if is_open else EXIT_OK
 

@@ -7,6 +7,7 @@ next steps, because they can name users and credential files.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -15,7 +16,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
-from tui.recording.history import Impact, RecordedHistory, merged_impacts, observed_stages
+from tui.recording.history import (
+    Impact,
+    RecordedHistory,
+    merged_impacts,
+    notable_impacts,
+    observed_stages,
+)
 from tui.screens.panels.stages import TERMS
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.incident_summary import fault_label, format_stage_item_count, headline
@@ -27,6 +34,10 @@ GAP_US: Final = 3_000_000
 ROWS_MAX: Final = 12
 STAGE_ROWS_MAX: Final = 36
 CAUSES_MAX: Final = 5
+_UNKNOWN_IMPACT: Final = (
+    "Unknown. The nodes don't store their alarms, so this report can't show whether requests "
+    "failed or data was at risk."
+)
 _MARKUP: Final = re.compile(r"[\\`*\[\]<>|~&$]|\b_+|_+\b")
 _CREDENTIALS: Final = re.compile(r"(?<=://)[^\s/@:]*:\S*@|(?<=\S)\?[\w-]+=\S*")
 """Matches the login and the query of a URL, which a server's message might quote."""
@@ -59,7 +70,8 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
 
 def _episodes(history: RecordedHistory) -> list[_Episode]:
     episodes: list[_Episode] = []
-    for item in sorted([*history.impacts, *history.incidents], key=lambda each: each.began):
+    impacts = notable_impacts(history.impacts)
+    for item in sorted([*impacts, *history.incidents], key=lambda each: each.began):
         if not episodes or item.began > episodes[-1].ended + GAP_US:
             episodes.append(_Episode(item.began, item.began))
         episode = episodes[-1]
@@ -93,7 +105,10 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
 
     shown = sorted(impacts[:ROWS_MAX], key=lambda each: each.began) + impacts[ROWS_MAX:]
     rows = [_impact_row(each, history.end_us) for each in shown]
-    yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
+    if history.has_alarms:
+        yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
+    else:
+        yield from ("", "### Impact", "", _UNKNOWN_IMPACT)
 
     causes = [_failure_text(each) for each in episode.failures[:CAUSES_MAX]]
     explained: dict[str, str] = {}
@@ -107,7 +122,7 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     header = "Node", "Stage", "Start", "Duration", "Result"
     yield from _table("Stages", header, list(_stage_rows(history, episode)), STAGE_ROWS_MAX)
     timeline = _timeline_rows(history, episode, worst)
-    yield from _table("Timeline", ("Time", "Event"), timeline, len(timeline))
+    yield from _table("Timeline", ("Time", "Event"), timeline, ROWS_MAX)
 
 
 def _with_adjacent_alarms(impact: Impact, impacts: Sequence[Impact], end_us: int) -> Impact:
@@ -166,22 +181,27 @@ def _stage_times(history: RecordedHistory, began: int, ended: int) -> tuple[str,
 
 
 def _timeline_rows(history: RecordedHistory, episode: _Episode, worst: list[Impact]) -> list[Row]:
-    """Return the first report of each change, without the middle of a long list."""
+    """Return the first report of each change. The `ROWS_MAX` rows to show come first, and cover
+    as many kinds of event as possible.
+    """
     first_reports: dict[object, EventLine] = {}
     for event in sorted(history.events, key=lambda each: each.at):
         if episode.began <= event.at <= episode.ended:
             failures = sum(each.began <= event.at for each in episode.failures)
             first_reports.setdefault((event.kind, event.subject or event.text, failures), event)
-    entries = [(e.at, f"{log_source_label(e.node)}: {e.text}") for e in first_reports.values()]
+    entries: list[tuple[int, str]] = []
     for impact in worst:
         entries.append((impact.began, "The worst impact was first seen"))
         if impact.ended:
             entries.append((impact.ended, "The worst impact ended"))
-    rows: list[Row] = [(_time(at), text) for at, text in sorted(entries, key=lambda e: e[0])]
-    if len(rows) <= ROWS_MAX + 1:
-        return rows
-    omitted = "", counted(len(rows) - ROWS_MAX, "more event")
-    return [*rows[: ROWS_MAX // 2], omitted, *rows[-ROWS_MAX // 2 :]]
+    repeats = dict.fromkeys(entries, 0)
+    kinds = Counter[str]()
+    for event in first_reports.values():
+        kinds[event.kind] += 1
+        repeats[event.at, f"{log_source_label(event.node)}: {event.text}"] = kinds[event.kind]
+    shown = set(sorted(repeats, key=repeats.__getitem__)[:ROWS_MAX])
+    entries = sorted(repeats, key=lambda entry: (entry not in shown, entry[0]))
+    return [(_time(at), text) for at, text in entries]
 
 
 def _table(heading: str, header: Row, rows: Sequence[Row], rows_max: int) -> Iterator[str]:

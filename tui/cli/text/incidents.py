@@ -10,7 +10,7 @@ received from that peer. A dashboard that injected the fault shows the exact tim
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Literal
 
@@ -36,6 +36,7 @@ from tui.recording.history import (
     Impact,
     RecordedHistory,
     merged_impacts,
+    notable_impacts,
     observed_stages,
     timeline_events,
 )
@@ -145,7 +146,9 @@ def _incidents_of(history: FailureHistory) -> list[Incident]:
 def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
     """Convert the nodes' event history, which contains no alarms."""
     view = fold(ClusterView(), history.facts)
-    return RecordedHistory(view, now, _incidents_of(history), events=timeline_events(view))
+    return RecordedHistory(
+        view, now, _incidents_of(history), events=timeline_events(view), has_alarms=False
+    )
 
 
 def recorded_incidents_document(history: RecordedHistory, damage: str) -> IncidentsDocument:
@@ -238,26 +241,28 @@ def _stage_state(stage: IncidentStage) -> State:
 # --- Text output ---------------------------------------------------------------------------------
 
 
-def incidents_text(document: IncidentsDocument) -> list[str]:
+def incidents_text(
+    document: IncidentsDocument, stage_titles: Sequence[tuple[str, str]] = ()
+) -> list[str]:
     """Format each incident with its stages, oldest first, followed by warnings about missing
-    history.
+    history. `stage_titles` has the system's own names for stages.
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
     for incident in listed:
         lines += [
             f"{format_time(incident.began)}  {incident.summary}",
-            *_timeline_rows(incident),
+            *_timeline_rows(incident, dict(stage_titles)),
             "",
         ]
-    if document.impacts:
+    if impacts := notable_impacts(document.impacts):
         rows = [
             [format_time(i.began), format_time(i.ended) if i.ended else "still open", i.impact]
-            for i in merged_impacts(document.impacts)
+            for i in merged_impacts(impacts)
         ]
         lines += [*format_table([["from", "until", "impact"], *rows]), ""]
     if not document.incidents:
-        lines.append("No node failures recorded." if document.impacts else "No incidents recorded.")
+        lines.append("No node failures recorded." if impacts else "No incidents recorded.")
     elif document.open:
         still_open = sum(incident.open for incident in listed)
         lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
@@ -281,17 +286,17 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     return lines
 
 
-def _timeline_rows(incident: IncidentDocument) -> list[str]:
+def _timeline_rows(incident: IncidentDocument, titles: Mapping[str, str]) -> list[str]:
     """Format the stages and milestones in chronological order, followed by the stages that haven't
     started.
     """
     past = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
-    past += [(s.began, _stage_row(incident, s)) for s in incident.stages if s.began]
+    past += [(s.began, _stage_row(incident, s, titles)) for s in incident.stages if s.began]
     past.sort(key=lambda row: row[0])
     return format_table([
         ["", "stage", "began", "took", "witness", "because of"],
         *(row for _, row in past),
-        *(_stage_row(incident, s) for s in incident.stages if not s.began and s.state != "skipped"),
+        *(_stage_row(incident, s, titles) for s in incident.stages if not s.began and s.state != "skipped"),
     ])  # fmt: skip
 
 
@@ -306,10 +311,13 @@ def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
     return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
 
 
-def _stage_row(incident: IncidentDocument, stage: RecoveryStageDocument) -> list[str]:
+def _stage_row(
+    incident: IncidentDocument, stage: RecoveryStageDocument, titles: Mapping[str, str]
+) -> list[str]:
     offset = _format_time_offset(incident, stage.began)
     took = duration(stage.took_us, use_minutes=False) if stage.began else ""
-    return ["", stage.name, offset, took, stage.witness, _stage_details(stage)]
+    title = titles.get(stage.name, stage.name)
+    return ["", title, offset, took, stage.witness, _stage_details(stage)]
 
 
 def _stage_details(stage: RecoveryStageDocument) -> str:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import (
     MASTERED_STAGES,
     OPERATOR_WAITS,
+    PROMOTION,
     STAGES,
     Incident,
     IncidentStage,
@@ -27,7 +28,11 @@ from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_comman
 from tui.names import Action
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
-from tui.status.health.incidents import down_since_first_poll, reopen_if_diverged
+from tui.status.health.incidents import (
+    detected_before_first_poll,
+    down_since_first_poll,
+    reopen_if_diverged,
+)
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import read_back_result
@@ -235,7 +240,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
             stages.insert(names.index("dead") + 1, _failover_stage(scene, incident))
     if incident is None:
         return stages
-    corrected: dict[StageName, IncidentStage] = {}
+    corrected = _unobserved_failover_stages(scene, incident, stages)
     if _too_few_nodes_to_rebuild(scene, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
     for name in ("rebuilt", "one view"):
@@ -255,6 +260,16 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     ):
         corrected["one view"] = IncidentStage("one view")
     return [corrected.get(stage.name, stage) for stage in stages]
+
+
+def _unobserved_failover_stages(
+    scene: Scene, incident: Incident, stages: list[IncidentStage]
+) -> dict[StageName, IncidentStage]:
+    """Relabel the skipped stages of a failover that might have ended before the first poll."""
+    skipped = [stage for stage in stages if stage.name in PROMOTION and stage.skipped]
+    if not skipped or not detected_before_first_poll(scene.view, incident):
+        return {}
+    return {stage.name: replace(stage, waiting_on="not measured") for stage in skipped}
 
 
 def _too_few_nodes_to_rebuild(scene: Scene, incident: Incident) -> bool:
@@ -421,7 +436,7 @@ def ended_before_first_poll(scene: Scene, incident: Incident | None, stage: Inci
         incident is not None
         and stage.name in ("silent", "suspected", "dead")
         and stage.ended > 0
-        and down_since_first_poll(scene.view, incident)
+        and detected_before_first_poll(scene.view, incident)
     )
 
 

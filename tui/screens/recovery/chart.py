@@ -341,8 +341,10 @@ def paint_chart(
             frame.text(columns.axis, y, caption, "faint")
             _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
         else:
-            _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
-            if not ended_before_first_poll(scene, incident, stage):
+            is_measured = not ended_before_first_poll(scene, incident, stage)
+            period = stage if is_measured else IncidentStage(stage.name)
+            _paint_stage_bar(frame, scene, y, axis, period, max(1, step - 1))
+            if is_measured:
                 _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
             _add_links_to_messages_tab(frame, row, columns, stage, incident)
             if columns.earlier and stage.name in earlier:

@@ -235,6 +235,15 @@ def down_since_first_poll(view: ClusterView, incident: Incident) -> bool:
     )
 
 
+def detected_before_first_poll(view: ClusterView, incident: Incident) -> bool:
+    """Return whether polling began too late to time the detection of a failure. The time of the
+    failure itself can still be known from the peers' last contact.
+    """
+    if engine_info(view) is not None and 0 < incident.stage("dead").began <= first_poll_at(view):
+        return True
+    return down_since_first_poll(view, incident)
+
+
 def suspicions_text(view: ClusterView, membership: MemberViews) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
