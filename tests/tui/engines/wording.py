@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
+from collections.abc import Iterable
 from itertools import groupby
 from pathlib import Path
 from types import ModuleType
 
 from tests.tui.engines.scenario import Observation, Scenario
+from tui.cli.text.status import status_text, summary_lines
 from tui.status.health.verdict import verdict
 from tui.status.text.finding_text import describe_finding
+
+
+def _repeated_lists(line: str, members: Iterable[str]) -> list[list[str]]:
+    """Return the lists of two or more members that occur more than once, in any order."""
+    name = rf"(?<![\w.@-])(?:{'|'.join(map(re.escape, members))})(?![\w@-])"
+    lists = re.findall(rf"{name}(?:(?:, | ){name})* (?:and |or )?{name}|{name}(?:, {name})+", line)
+    counts = Counter(frozenset(re.findall(name, each)) for each in lists)
+    return [sorted(names) for names, count in counts.items() if count > 1]
 
 
 def _messages(seen: Observation) -> str:
@@ -47,6 +58,17 @@ class GoldenMessages:
         scenario, variant = self.sections[section]
         text = "".join(text for text, _ in groupby(map(_messages, await scenario.run(variant))))
         return re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:PORT", text) if self._random_ports else text
+
+    async def lines_that_repeat_nodes(self, section: str) -> list[str]:
+        """Return the lines of `status` that contain the same list of nodes twice."""
+        scenario, variant = self.sections[section]
+        return [
+            line
+            for seen in await scenario.run(variant)
+            if seen.view.nodes
+            for line in status_text(seen.status, summary=summary_lines(seen.view, seen.poll.at))
+            if _repeated_lists(line, seen.view.nodes)
+        ]
 
     def expected(self, section: str) -> str:
         parts = re.split(r"\n?^\[(.+)\]\n", self._path.read_text("utf-8"), flags=re.MULTILINE)

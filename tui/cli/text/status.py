@@ -149,9 +149,10 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
 
 def _reason_lines(reason: Reason) -> list[str]:
     """Put the next step on its own line, because it often names the same nodes as the cause."""
-    if not (reason.cause and reason.next_step):
+    if not reason.next_step or (not reason.cause and len(reason.nodes) < 2):
         return [f"{reason.text}."]
-    return [f"{reason.impact}: {reason.cause}.", f"  Next step: {reason.next_step}."]
+    problem = f"{reason.impact}: {reason.cause}" if reason.cause else reason.impact
+    return [f"{problem}.", f"  Next step: {reason.next_step}."]
 
 
 def _footer_lines(report: Status) -> list[str]:

@@ -282,10 +282,14 @@ def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFindi
     accusers.pop((), None)
     if not accusers:
         return
-    cause = "; ".join(
-        f"{with_verb(names, 'sees', 'see')} {joined(accused)} as down"
-        for accused, names in list(accusers.items())[:3]
-    )
+    clauses: dict[tuple[tuple[NodeId, ...], tuple[NodeId, ...]], str] = {}
+    for accused, names in accusers.items():
+        group = sort_nodes(names)
+        if (accused, group) in clauses:
+            clauses[accused, group] += ", and vice versa"
+        else:
+            clauses[group, accused] = f"{with_verb(names, 'sees', 'see')} {joined(accused)} as down"
+    cause = "; ".join(list(clauses.values())[:3])
     if any(
         state.reports[name].verdicts[peer].estimated
         for accused, names in accusers.items()

@@ -131,9 +131,10 @@ def exceeded_hint_windows_us(state: ClusterState) -> dict[NodeId, int]:
 def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
     if expired := exceeded_hint_windows_us(state):
         names = sort_nodes(expired)
+        subject = f"{names[0]} has" if len(names) == 1 else "those nodes have"
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
-            f"{with_verb(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
+            f"{subject} been down for longer than max_hint_window ({duration(min(expired.values()))})",
             names, next_step=_repair_advice(state, names),
             short_step=f"repair {joined(names, 2)} after the outage", subcode="hint-window-passed",
         )  # fmt: skip

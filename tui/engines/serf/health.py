@@ -17,7 +17,7 @@ from tui.engines.grouping import group_pairs
 from tui.engines.moved import MovedMember, describe_moves
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.serf.client import SerfAgent, SerfError, SerfRefusedError, host_of, port_of
-from tui.view.format import capitalized, joined, with_verb
+from tui.view.format import capitalized, joined
 
 FAILURES_BEFORE_SILENT: Final = 2
 """Number of consecutive failed polls after which an agent is reported as unresponsive. A refused
@@ -183,7 +183,8 @@ def find_unjoined_agents(
         if (part[0] in encrypted_nodes) != (largest[0] in encrypted_nodes):
             encrypting = largest if largest[0] in encrypted_nodes else part
             key = "with the same key" if encrypting is largest else "without encryption"
-            cause = f"only {with_verb(encrypting, 'uses', 'use')} -encrypt"
+            group = "the second group" if encrypting is largest else "the first group"
+            cause = f"only {encrypting[0] if len(encrypting) == 1 else group} uses -encrypt"
             step = f"restart {joined(part)} {key}"
             subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
         elif keys_differ and part[0] in encrypted_nodes:

@@ -190,10 +190,12 @@ def single_point_of_failure_finding(evidence: Evidence) -> Finding | None:
     _, points, fragile, _ = fault_tolerance(evidence)
     if not points:
         return None
-    who = " or ".join(points) if len(points) <= NAMES_MAX else f"any of {joined(points)}"
+    who = points[0] if len(points) == 1 else f"any of {joined(points)}"
     who = "any node" if 1 < len(points) == len(evidence.members) else who
     example = "part of the service, such as " if len(fragile) > 1 else ""
     text = f"The failure of {who} would break {example}{fragile[0]}"
+    if len(points) == NAMES_MAX < len(evidence.members):  # The first sentence has named them.
+        text = f"Either single point of failure can break {example}{fragile[0]}"
     return info_finding(
         "no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points
     )

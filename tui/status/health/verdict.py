@@ -23,12 +23,8 @@ from tui.status.health.statements import (
     sorted_nodes,
 )
 from tui.status.state.assessment import assess
-from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import (
-    fitted_text_and_is_complete,
-    uncapitalize,
-    without_repeated_addresses,
-)
+from tui.status.state.system import FIRST_POLLS_US, first_poll_at, is_locally_managed, traits_of
+from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
 from tui.view.format import NAME, FindingSpan, StatusLine, duration, joined, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -133,20 +129,39 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
 
 
 def _without_repeated_lists(sentences: list[_Sentence], members: Container[str]) -> list[_Sentence]:
-    """Refer to the latest list of nodes instead of repeating it, because names can be addresses."""
+    """Refer to a finding's nodes instead of listing them again, because names can be addresses."""
     result: list[_Sentence] = []
-    latest: set[NodeId] = set()
+    context = ""
     for sentence in sentences:
-        nodes, text = sentence.entry.finding.nodes, sentence.text
-        names = joined(nodes, len(nodes))
-        is_listed = len(nodes) > 1 and names in text
-        if is_listed and set(nodes) == latest and not sentence.entry.finding.alarm:
-            those = "Those" if text.startswith(names) else "those"
-            text = text.replace(names, f"{those} {len(nodes)} nodes", 1)
-        if nodes:
-            latest = set(nodes) if is_listed else set()
-        result.append(sentence._replace(text=without_repeated_addresses(text, members)))
+        finding, text = sentence.entry.finding, sentence.text
+        # `status` prints such a finding on its own lines, where it can name further nodes.
+        stands_alone = finding.alarm or bool(finding.next_step)
+        if len(finding.nodes) > 1:
+            text = _with_references(text, finding.nodes, "" if stands_alone else context, members)
+        context = "" if stands_alone else f"{context} {text} "
+        result.append(sentence._replace(text=text))
     return result
+
+
+def _with_references(
+    text: str, nodes: tuple[NodeId, ...], context: str, members: Container[str]
+) -> str:
+    """Replace the list of `nodes` with "those 2 nodes" wherever the same list, and no other member,
+    was named last. `context` precedes the text.
+    """
+    names = joined(nodes, len(nodes))
+    if names not in text:
+        return text
+    # The lookarounds exclude the end of a longer list, and a part of a longer name.
+    whole_list = re.compile(rf"(?<!, )(?<!\S){re.escape(names)}(?![.:@-]?\w)")
+
+    def refer(match: re.Match[str]) -> str:
+        *earlier, between = whole_list.split(context + text[: match.start()])
+        if not earlier or any(word in members for word in NAME.findall(between)):
+            return names
+        return f"{'those' if match.start() else 'Those'} {len(nodes)} nodes"
+
+    return whole_list.sub(refer, text)
 
 
 def _health_label(report: HealthReport) -> str:
@@ -298,6 +313,8 @@ class _Layout(NamedTuple):
         for entry in entries[1:]:
             if _is_said(entry, sentences):
                 continue
+            if form.is_dashboard and self._repeats_failure(entry, sentences[0]):
+                continue
             if (
                 entry.rule.shown == "after-subject"
                 and entry.rule.check is not sentences[-1].entry.rule.check
@@ -310,6 +327,15 @@ class _Layout(NamedTuple):
             if form.fits_in_line([*sentences, sentence]):
                 sentences.append(sentence)
         return sentences
+
+    def _repeats_failure(self, entry: Entry, first: _Sentence) -> bool:
+        """Return whether an adapter's alarm already gives these dead nodes as its cause."""
+        finding, alarm = entry.finding, first.entry.finding
+        if entry.is_reported or not first.entry.is_reported or is_locally_managed(self.view):
+            return False
+        is_dead = finding.code == "node-dead" or finding.subcode == "dead"
+        named = _words([first]).intersection(NAME.findall(alarm.cause))
+        return is_dead and alarm.alarm and named.issuperset(finding.nodes)
 
     def _first_sentence(self, entry: Entry, form: _LineFormat) -> _Sentence:
         """Return the longest wording of the first finding that fits."""

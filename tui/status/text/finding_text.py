@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Container, Iterator
-from itertools import pairwise
 from typing import Final
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
@@ -13,13 +11,10 @@ from tui.status.state.legacy_findings import (
     legacy_detail_variants,
     upgrade_legacy,
 )
-from tui.view.format import NAME
 from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
 """The short form of `ANSWERED`."""
-_ADDRESS: Final = r"[\w-]+[.:@][\w.:@-]*\w"
-_ADDRESS_LIST: Final = re.compile(rf"(?:{_ADDRESS}, )*{_ADDRESS} and {_ADDRESS}")
 
 
 def uncapitalize(text: str, proper_names: Container[str]) -> str:
@@ -27,22 +22,6 @@ def uncapitalize(text: str, proper_names: Container[str]) -> str:
     with a node name is left unchanged.
     """
     return text if text.partition(" ")[0] in proper_names else text[:1].lower() + text[1:]
-
-
-def without_repeated_addresses(text: str, members: Container[str]) -> str:
-    """Replace a list of members' addresses with "those 2 nodes" where it follows the same list.
-
-    The list stays if another member is named in between, because the reference would be ambiguous.
-    """
-    for earlier, later in reversed(list(pairwise(_ADDRESS_LIST.finditer(text)))):
-        names = re.findall(_ADDRESS, later[0])
-        if earlier[0] != later[0] or not all(name in members for name in names):
-            continue
-        between = text[earlier.end() : later.start()]
-        if any(word in members for word in NAME.findall(between) + re.findall(_ADDRESS, between)):
-            continue
-        text = f"{text[: later.start()]}those {len(names)} nodes{text[later.end() :]}"
-    return text
 
 
 def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:

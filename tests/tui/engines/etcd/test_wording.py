@@ -30,6 +30,7 @@ GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, rand
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_messages_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)
+    assert not await GOLDEN.lines_that_repeat_nodes(section)
 
 
 async def test_home_screen() -> None:

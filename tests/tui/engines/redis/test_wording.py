@@ -20,6 +20,7 @@ from tui.engines.redis.connection import ErrorReply
 from tui.engines.redis.failures import classify_error
 from tui.screens.recovery import screen as recovery
 from tui.screens.ring import screen as ring
+from tui.status.health.verdict import brief_verdict
 
 pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), outages, losses, writes, access)
@@ -73,6 +74,7 @@ shown, and one that must not be.
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_messages_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)
+    assert not await GOLDEN.lines_that_repeat_nodes(section)
 
 
 @pytest.mark.parametrize(("error", "message"), ERRORS)
@@ -99,6 +101,13 @@ async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
             screens = "".join((*seen.home(120), *ring.paint(seen.scene, 120, 36).lines()))
             assert "every copy is where it belongs" not in screens, recording
             assert "Nothing is due" not in screens, recording
+
+
+async def test_dashboard_verdict_states_each_death_once() -> None:
+    for recording in outages.RECORDINGS:
+        seen = await outages.recording.last(recording)
+        line = brief_verdict(seen.view, seen.poll.at, 200).text
+        assert all(line.count(f"{name} is dead") <= 1 for name in seen.view.nodes), line
 
 
 async def test_overview_forecasts_the_failover_of_a_silent_master() -> None:

@@ -277,6 +277,7 @@ def test_verdict_repeats_addresses_only_to_avoid_ambiguity(cause: str, step: str
         code="queries-refused",
         impact="Writes fail",
         cause=f"a@h and b@h {cause}",
+        nodes=(NodeId("a@h"), NodeId("b@h")),
         next_step="start a@h and b@h",
     )
     view = replace(cluster.view, troubles=(finding,))

@@ -322,13 +322,17 @@ def rejoin_steps(
         ("read-log", stalled_ids, "read the log of {}", ""),
     )  # fmt: skip
     outages = {poll.outages.get(id_) for id_ in down_ids}
-    return [
-        RepairStep(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages
-    ] + [
-        RepairStep(code, f"{short}{detail}", short)
-        for code, ids, action, detail in actions
-        if ids and (short := action.format(joined(poll.names_of(ids))))
-    ]
+    steps = [RepairStep(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages]
+    previous: Collection[str] = ()
+    for code, ids, action, detail in actions:
+        if not ids:
+            continue
+        text = short = action.format(joined(poll.names_of(ids)))
+        if len(ids) > 1 and ids == previous:
+            text = action.format(f"those {len(ids)} nodes")
+        steps.append(RepairStep(code, f"{text}{detail}", short))
+        previous = ids
+    return steps
 
 
 def _masters_without_persistence(poll: PollResult) -> list[NodeId]:

@@ -218,14 +218,15 @@ def _check_ring_owners(
         if absent:
             fraction = _format_percent(sum(map(ownership_fractions(layout).__getitem__, absent)))
             is_hidden = states[node].hidden.issuperset(absent)
-            verb, pronoun = ("is", "it") if len(absent) == 1 else ("are", "them")
+            subject = f"{absent[0]} is" if len(absent) == 1 else "those nodes are"
+            pronoun = "it" if len(absent) == 1 else "them"
             step = f"start {pronoun}, or remove {pronoun} from the ring"
             if is_hidden:
                 step = f"remove {pronoun} from the ring, and exclude {pronoun} with node_blacklist or node_whitelist"
             return Finding(
                 "queries-refused",
                 f"Ring {name} routes {fraction} of its keys to {joined(absent)}",
-                f"{joined(absent)} {verb} {'hidden' if is_hidden else 'not connected'}",
+                f"{subject} {'hidden' if is_hidden else 'not connected'}",
                 tuple(absent),
                 next_step=step,
                 subcode="ring-owner-hidden" if is_hidden else "ring-owner-absent",
