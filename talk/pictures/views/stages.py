@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
+from cluster.config import MS
 from talk.deck.vocabulary import RECOVERY_STAGES
 from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
@@ -72,6 +73,8 @@ def _figures(scene: Scene, stage: IncidentStage) -> tuple[str, ...]:
     if stage_state(stage) == "skipped":
         return ("skipped",)
     amount, _ = stage_count_text_and_verb(stage)
-    figure = amount or format_stage_duration(scene, stage)
     symbol = stage_symbol(scene, stage)
+    if not amount and stage.ended and stage.ended - stage.began < MS:
+        return (symbol,)
+    figure = amount or format_stage_duration(scene, stage)
     return f"{symbol} {figure}", figure, symbol
