@@ -84,8 +84,9 @@ async def open_direct_socket(host: str, port: int) -> socket.socket:
 async def _getaddrinfo(host: str, port: int) -> list[Any]:
     if not 0 <= port < 65_536:  # The resolver would truncate the number to another port.
         raise OSError(errno.EINVAL, "invalid port")
-    try:  # An IP address needs no resolver thread.
-        return socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
+    try:  # An IP address needs no resolver thread and no IDNA encoding.
+        ip = host.encode(errors="replace")
+        return socket.getaddrinfo(ip, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
     except socket.gaierror:
         return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-TYPE_CHECKING = False  # importing `typing` would slow down start-up
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 MovedModule = tuple[str, dict[str, tuple[str, str]]]
 """The successor of an old module, and the new module and name of each member that moved elsewhere
@@ -61,19 +59,40 @@ class MovedNames:
         return new_module, new_name
 
 
-def read_arguments(moved: MovedNames) -> RenamesByModule:
-    """Read the table of renamed parameters, `old_arguments.tsv`. The result is indexed by current
-    module, and then by the current name of the function or class.
+class RenamedArguments(Mapping[str, dict[str, Renames]]):
+    """The contents of `old_arguments.tsv`, by current module, and then by the current name of the
+    function or class. The rows of a module are parsed on demand.
     """
-    table: RenamesByModule = {}
-    for line in read_lines("old_arguments.tsv"):
-        place, *pairs = line.split("\t")
-        module, name = moved.locate(*place.split(":"))
-        renames = table.setdefault(module, {}).setdefault(name, {})
-        for pair in pairs:
-            old, new = pair.split("=")
-            renames[old] = new
-    return table
+
+    def __init__(self, moved: MovedNames) -> None:
+        self._rows: dict[str, list[tuple[str, str]]] = {}
+        for line in read_lines("old_arguments.tsv"):
+            place, _, pairs = line.partition("\t")
+            module, name = moved.locate(*place.split(":"))
+            self._rows.setdefault(module, []).append((name, pairs))
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._rows)
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def __contains__(self, module: object) -> bool:
+        return module in self._rows
+
+    def __getitem__(self, module: str) -> dict[str, Renames]:
+        table: dict[str, Renames] = {}
+        for name, pairs in self._rows[module]:
+            renames = table.setdefault(name, {})
+            for pair in pairs.split():
+                old, new = pair.split("=")
+                renames[old] = new
+        return table
+
+
+def read_arguments(moved: MovedNames) -> RenamesByModule:
+    """Return all rows of `old_arguments.tsv`. Earlier releases offered this function."""
+    return dict(RenamedArguments(moved))
 
 
 def arguments(words: Renames) -> Renames:
@@ -84,6 +103,6 @@ def arguments(words: Renames) -> Renames:
 
 
 MOVED = MovedNames()
-RENAMED = read_arguments(MOVED)
+RENAMED = RenamedArguments(MOVED)
 SHARED = dict(line.split("\t", 1) for line in read_lines("shared_names.tsv"))
 """The tab-separated names of each module in `shared_names.tsv`."""

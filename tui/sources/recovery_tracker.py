@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.values.members import NOBODY, MemberState, NodeId, natural_sort_key
@@ -45,13 +45,12 @@ def _is_alive_for_any_peer(poll: Poll, name: NodeId) -> bool:
     return any(opinion is not None and opinion.state is MemberState.ALIVE for opinion in opinions)
 
 
-@dataclass
-class _NodeFailure:
+class _NodeFailure(Struct):
     subject: NodeId
     began: int
-    moves: list[ProcessMove] = field(default_factory=list[ProcessMove])
-    derived: dict[str, RecoveryStage] = field(default_factory=dict[str, RecoveryStage])
-    reported: dict[str, RecoveryStage] = field(default_factory=dict[str, RecoveryStage])
+    moves: list[ProcessMove] = []
+    derived: dict[str, RecoveryStage] = {}
+    reported: dict[str, RecoveryStage] = {}
     published: NodeRecovery | None = None
     was_absent: bool = False
     """Whether the node was down or unreadable in the previous poll."""

@@ -9,8 +9,9 @@ disconnected for much longer than one sync takes.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
@@ -32,8 +33,7 @@ STABLE_US: Final = 5_000_000
 """Microseconds for which a link must stay up to end a loop."""
 
 
-@dataclass
-class _UnstableLinkPeriod:
+class _UnstableLinkPeriod(Struct):
     """A period in which one replica has no stable link to one master process."""
 
     master_run_id: str
