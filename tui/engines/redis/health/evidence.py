@@ -7,12 +7,11 @@ from math import inf
 
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
-from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.grouping import group_pairs
 from tui.engines.redis.elections import data_age_s, is_data_too_old
-from tui.engines.redis.health.queries import is_electable, voting_master_ids
+from tui.engines.redis.health.queries import can_take_over, is_electable, voting_master_ids
 from tui.engines.redis.health.rejections import (
     MAY_WRITE,
     MIN_REPLICAS,
@@ -97,7 +96,7 @@ def _shard_requirements(
     """Yield the requirements of one master's slots."""
     slots, name, info = slots_text(master.slots), poll.name_of(master.id), poll.info_of(master.id)
     own = [] if poll.is_dead(master.id) or master.id in poll.outages else [master.id]
-    candidates = [r.id for r in replicas if is_electable(poll, r) and _can_win_election(poll, r)]
+    candidates = [r.id for r in replicas if can_take_over(poll, r)]
     notes = [
         f"{poll.name_of(r.id)} can't take over, because {_why_not_electable(poll, r)}"
         for r in replicas
@@ -144,13 +143,6 @@ def _why_not_electable(poll: PollResult, replica: NodeEntry) -> str:
     if "nofailover" in replica.flags | own.flags:
         return "it has cluster-replica-no-failover yes"
     return "it reaches too few masters" if is_electable(poll, replica) else "it has no recent copy"
-
-
-def _can_win_election(poll: PollResult, replica: NodeEntry) -> bool:
-    """Return whether a replica reaches enough other masters to get the votes of a majority."""
-    view = poll.answers[replica.id].known if replica.id in poll.answers else ()
-    lost = sum(k.state is not MemberState.ALIVE for k in view if k.slots and k.id != replica.master)
-    return not lost or len(poll.masters) - 1 - lost >= quorum_size(len(poll.masters))
 
 
 def _would_reject_writes(poll: PollResult, replica_id: str, lacks_replicas: bool) -> bool:

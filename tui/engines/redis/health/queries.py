@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState
+from tui.engines.checks import quorum_size
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.elections import (
     IDLE_LINK_S,
@@ -168,7 +169,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             m
             for m in silent
             if not _has_master_quorum(poll)
-            or not any(is_electable(poll, r) for r in poll.replicas(m.id))
+            or not any(can_take_over(poll, r) for r in poll.replicas(m.id))
         ]
         if orphans and outage == "refused":
             cause = _append_outage_warning(poll, short, orphans)
@@ -279,8 +280,10 @@ def _diagnose_down_masters(
         return replace(finding, must_start=start), steps
     clauses = describe_down_nodes(poll, [m.id for m in unavailable])
     over = f" {slots_text(ranges)}" if ranges else ""
+    # Without a quorum, no replica reaches enough masters, and that has its own diagnosis.
+    is_successor = can_take_over if _has_master_quorum(poll) else is_electable
     successors = {
-        m.id: [r for r in poll.replicas(m.id) if is_electable(poll, r)] for m in unavailable
+        m.id: [r for r in poll.replicas(m.id) if is_successor(poll, r)] for m in unavailable
     }
     orphans = [m for m in unavailable if not successors[m.id]]
     if not _has_master_quorum(poll) and len(orphans) < len(unavailable):
@@ -344,6 +347,15 @@ def is_electable(poll: PollResult, replica: NodeEntry) -> bool:
     if is_link_up(info) and replica.master in poll.answers:
         return True  # The master's stop can close a stalled link, which resets the age.
     return not is_data_too_old(info)
+
+
+def can_take_over(poll: PollResult, replica: NodeEntry) -> bool:
+    """Return whether a replica is electable, and reaches enough masters to win the election."""
+    if not is_electable(poll, replica):
+        return False
+    view = poll.answers[replica.id].known if replica.id in poll.answers else ()
+    lost = sum(k.state is not MemberState.ALIVE for k in view if k.slots and k.id != replica.master)
+    return not lost or len(poll.masters) - 1 - lost >= quorum_size(len(poll.masters))
 
 
 def _may_be_too_old(poll: PollResult, replica: NodeEntry) -> bool:
