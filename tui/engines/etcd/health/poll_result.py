@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -105,8 +105,12 @@ class PollResult(NamedTuple):
             [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
         )
 
-    def quorum_evidence(self, replicas: Iterable[Replica] = ()) -> Evidence:
-        """Return the members, and the voters on which the quorum depends."""
+    def quorum_evidence(
+        self, replicas: Collection[Replica] = (), applying_slowly: Collection[NodeId] = ()
+    ) -> Evidence:
+        """Return the members, and the voters on which the quorum depends. A member in
+        `applying_slowly` has the log, so it counts for the quorum, but it can't serve clients.
+        """
         usable = set(self.voters) - self.down - self.hung - self.partitioned
         leader = self.names.get(self.leader, NOBODY)
         nodes = tuple(self.names_of(usable))
@@ -117,9 +121,12 @@ class PollResult(NamedTuple):
                 nodes,
                 self.quorum_size,
                 leader=leader,
-                replicas=tuple(replicas),
+                replicas=tuple(each for each in replicas if each.node not in applying_slowly),
             )
         ]
+        if applying_slowly:
+            subject = "writes and linearizable reads"
+            requirements.append(Requirement("data", subject, nodes, replicas=tuple(replicas)))
         if len(usable) > self.quorum_size:  # Missing links can still make a voter indispensable.
             for name in self.names_of(self.critical_voters()):
                 subject = f"the quorum, which is connected only through {name}"

@@ -1,7 +1,10 @@
 """Determines whether each etcd member has the cluster's data, from its log position and revision.
 
-A member that is behind still votes, but a write that needs its acknowledgement waits until it has
-caught up. A member that was restored from another snapshot follows the log, but has other data.
+A member whose log is behind still votes, but a write that needs its acknowledgement waits until it
+has caught up. A member acknowledges an entry before it applies the entry, so slow application
+affects only its own clients.
+
+A member that was restored from another snapshot follows the log, but has other data.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.evidence import Replica, ReplicaRole
+from cluster.values.members import NodeId
 from tui.engines.etcd.health.poll_result import PollResult
 from tui.engines.etcd.replies import MemberId, Status
 from tui.engines.replication import MEASURING, WINDOW_TEXT, DivergenceTracker, LagTracker, Reading
@@ -20,23 +24,29 @@ COMPARISON_US: Final = 1_000_000
 """Time to wait for readings of a busy cluster whose revisions can be compared."""
 
 
+class _MemberTrackers:
+    def __init__(self) -> None:
+        self.committed = LagTracker()
+        self.applied = LagTracker()
+        self.content = DivergenceTracker(COMPARISON_US)
+
+
 class LogTracker:
     """A tracker that compares the members with each other in successive polls."""
 
     def __init__(self) -> None:
-        self._trackers: dict[MemberId, tuple[LagTracker, DivergenceTracker]] = {}
+        self._trackers: dict[MemberId, _MemberTrackers] = {}
         self.replicas: dict[MemberId, Replica] = {}
         """The state of each running member."""
+        self.applying_slowly: set[NodeId] = set()
+        """The members that are behind, although they keep receiving and committing entries."""
         self.is_measuring = False
         """Whether further readings are needed."""
 
     def update(self, poll: PollResult) -> None:
         statuses = {id_: m.status for id_, m in poll.answers.items() if m.status.leader}
-        self._trackers = {
-            id_: self._trackers.get(id_) or (LagTracker(), DivergenceTracker(COMPARISON_US))
-            for id_ in statuses
-        }
-        self.replicas = {}
+        self._trackers = {id_: self._trackers.get(id_) or _MemberTrackers() for id_ in statuses}
+        self.replicas, self.applying_slowly = {}, set()
         for id_ in sorted(poll.listed.keys() - poll.down):
             reason = "its position in the log is unknown"
             self.replicas[id_] = Replica(
@@ -51,9 +61,11 @@ class LogTracker:
         committed = Reading(newest.responded_at, newest.status.raft_index)
         reference = max(statuses, key=lambda id_: _rank_as_reference(statuses[id_], statuses))
         for id_, status in statuses.items():
-            lag, content = self._trackers[id_]
+            trackers = self._trackers[id_]
+            lag, content = trackers.applied, trackers.content
             at, replica = poll.answers[id_].responded_at, self.replicas[id_]
             lag.update(committed, Reading(at, status.raft_applied_index))
+            trackers.committed.update(committed, Reading(at, status.raft_index))
             is_equal = have_same_history(status, statuses[reference])
             if id_ == reference and _rank_as_reference(status, statuses)[0] == 1 < len(statuses):
                 is_equal = None  # Agreement with itself proves nothing.
@@ -61,6 +73,9 @@ class LogTracker:
             if lag.state == "behind":
                 reason = f"it hasn't applied entries that were committed {WINDOW_TEXT} ago"
                 replica = replace(replica, state="behind", reason=reason)
+                has_entries = status.raft_index > status.raft_applied_index
+                if has_entries and trackers.committed.state == "current":
+                    self.applying_slowly.add(replica.node)
             elif content.state == "diverged":
                 replica = replace(
                     replica,
