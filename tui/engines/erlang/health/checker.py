@@ -112,6 +112,8 @@ class ErlangHealthChecker:
         self.positions.update(cluster)
         self.broker_evidence = build_health_evidence(cluster, self.positions) if brokers else None
         broker_problems = tuple(find_broker_problems(cluster))
+        # The processes of working brokers queue up while they wait for a failed broker.
+        without_victims = others if broker_problems else states
         candidates = (
             *broker_problems,
             *check_metadata_locks({} if stuck else brokers),
@@ -128,8 +130,7 @@ class ErlangHealthChecker:
             *_check_hung_application_starts(others, now),
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
-            # Channels queue up on working brokers while they wait for a failed one.
-            *_find_mailbox_backlogs(others if broker_problems else states),
+            *_find_mailbox_backlogs(without_victims),
             *find_resources_near_limit(states),
             *health_links.find_incompatible_nodes(states),
             *health_links.find_isolated_nodes(others),
@@ -141,11 +142,12 @@ class ErlangHealthChecker:
             # RabbitMQ knows its members, so any other former peer was a tool such as rabbitmqctl.
             *_check_former_peers({} if brokers else states, epmd_nodes | unreachable.other_cookie),
         )
+        has_slow_peer = bool(stuck) or _has_lagging_broker(self.broker_evidence)
         findings, unsettled = self._tracker.update(
             (
                 *erlang_mnesia.find_blocking_locks(others, stuck),
-                # A lock holder that waits for a stuck node is only a symptom.
-                *find_stuck_locks({} if stuck else states),
+                # The holder of a lock waits for every connected node, so it can be a mere victim.
+                *find_stuck_locks({} if has_slow_peer else without_victims),
                 *(
                     CandidateFinding(finding, 0 if finding.code in IMMEDIATE_CODES else LASTS_US)
                     for finding in candidates
@@ -158,6 +160,13 @@ class ErlangHealthChecker:
         return tuple(
             replace(t, since=0) if t.since <= startup_end else t for t in findings
         ), unsettled
+
+
+def _has_lagging_broker(evidence: Evidence | None) -> bool:
+    if evidence is None:
+        return False
+    replicas = (each for requirement in evidence.requirements for each in requirement.replicas)
+    return any(each.state == "behind" and not each.is_recovering for each in replicas)
 
 
 # --- unreachable nodes ----------------------------------------------------------------------------
