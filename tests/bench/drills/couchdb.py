@@ -180,6 +180,10 @@ class Drill(DataStore):
             }
             return {*self._call(node, "GET", "/_membership")["all_nodes"]} <= reachable
 
+        # Each login reads `_users`, so it can hang behind a slow link. The only other fault of such
+        # a round is a kill, which closes the links at once.
+        if targets(faults, "slow"):
+            return
         until(lambda: all(map(has_noticed, self.rig.running())), "the links to close", 60)
 
     def is_whole(self) -> bool:

@@ -48,6 +48,7 @@ from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.engines.grouping import sort_nodes
 from tui.engines.http import HttpClient
+from tui.engines.moved import MovedMember, reached_ip
 from tui.engines.poll import DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined
@@ -247,7 +248,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if not replies:
             return None
         errors = {self.name_of(e): e.error for e in endpoints if e.error and e.id not in replies}
-        state = ClusterState(replies, errors)
+        state = ClusterState(replies, errors, _nodes_at_other_addresses(endpoints))
         removed = [
             e for e in endpoints
             if not e.listed and e.id in state.outsiders and e.id not in state.replies
@@ -299,6 +300,17 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         await self._copy_reader.close()
         await super().close()
         await self._http.close()
+
+
+def _nodes_at_other_addresses(endpoints: Sequence[Endpoint[NodeReply]]) -> Iterator[MovedMember]:
+    """Yield the nodes that respond at another IP address than the one in their Erlang name."""
+    for endpoint in endpoints:
+        if endpoint.reply is None or endpoint.error is not None:
+            continue
+        listed_ip = endpoint.reply.name.partition("@")[2]
+        ip = reached_ip(endpoint, listed_ip)
+        if ip is not None and ip != listed_ip:
+            yield MovedMember(endpoint.reply.name, listed_ip, ip)
 
 
 def _without_superseded_alarms(findings: Sequence[Finding]) -> list[Finding]:

@@ -161,9 +161,14 @@ def _step_to_reconnect(state: ClusterState) -> RepairStep | None:
         f"cookie in vm.args; GET /_node/{state.disconnected_peers(name)[0]}/_system on {name} "
         "retries at once; create no database until they reconnect"
     )
-    return RepairStep(
-        text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected")
-    )
+    short = "check the nodes' ports and cookies"
+    if state.moved:
+        text = (
+            "if an address has changed, restore the old one; don't rename the node, because the "
+            f"shard maps contain its name; otherwise, {text}"
+        )
+        short = "check for changed addresses"
+    return RepairStep(text, short, (*_SHORTAGES[:2], "not-connected"))
 
 
 def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import Literal
 
@@ -17,6 +17,7 @@ from tui.engines.couchdb.shard_maps import (
 )
 from tui.engines.errors import PollError
 from tui.engines.grouping import sort_nodes
+from tui.engines.moved import MovedMember
 
 AbsenceReason = Literal["down", "unreachable", "hung", "disconnected", "maintenance", "removed"]
 """The reason why a node can't use the copies of an owner."""
@@ -26,7 +27,10 @@ class ClusterState:
     """The members of a cluster and their health, derived from the replies of one or more nodes."""
 
     def __init__(
-        self, replies: Mapping[NodeId, NodeReply], errors: Mapping[NodeId, PollError]
+        self,
+        replies: Mapping[NodeId, NodeReply],
+        errors: Mapping[NodeId, PollError],
+        at_other_addresses: Iterable[MovedMember] = (),
     ) -> None:
         lists = Counter(reply.membership.cluster_nodes for reply in replies.values())
         self.usual_members = max(lists, key=lambda names: (lists[names], len(names), sorted(names)))
@@ -67,6 +71,12 @@ class ClusterState:
         """The nodes in `down` whose HTTP port is closed. The others might only be cut off."""
         self.in_maintenance = tuple(n for n, r in self.replies.items() if r.status == MAINTENANCE)
         self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
+        self.moved = sorted(
+            each
+            for each in at_other_addresses
+            if each.name in self.replies and self.disconnected_peers(each.name)
+        )
+        """The disconnected members that respond at another IP address than the one in their name."""
 
     @cached_property
     def shard_map_conflicts(self) -> dict[str, tuple[str, ...]]:

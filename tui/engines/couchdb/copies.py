@@ -77,6 +77,10 @@ class ReplicaLag(NamedTuple):
     node: NodeId
     documents: int
     """Number of missing documents, or 0 if only the checkpoints are behind."""
+    is_frozen: bool = False
+    """Whether the copy has stored nothing while the other copies stored new documents. A copy that
+    merely lacks older documents still acknowledges new writes.
+    """
 
 
 class _ReplicationPosition(NamedTuple):
@@ -85,6 +89,7 @@ class _ReplicationPosition(NamedTuple):
     sequences: dict[str, int]
     planned_at: int
     """Time at which the round was planned, or 0 if an owner couldn't be read."""
+    copies: ReplicaStates
 
 
 class CatchUpVerification(NamedTuple):
@@ -253,7 +258,8 @@ class ReplicaTracker:
         is_busy = most > self._counts.pop(shard, most)
         is_complete = copies.keys() >= {*owners}
         latest = {copy.uuid: copy.last_change for copy in copies.values()}
-        current = _ReplicationPosition(now, most, latest, self._round_at if is_complete else 0)
+        planned_at = self._round_at if is_complete else 0
+        current = _ReplicationPosition(now, most, latest, planned_at, copies)
         goals: dict[NodeId, _ReplicationPosition] = {}
         lags: list[ReplicaLag] = []
         for node, copy in copies.items():
@@ -275,7 +281,9 @@ class ReplicaTracker:
                 goals[node] = goal
                 lacks_documents = copy.documents < min(goal.documents, most)
                 if now - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
-                    lags.append(ReplicaLag(shard, node, missing))
+                    is_unchanged = copy.update_seq == goal.copies[node].update_seq
+                    is_frozen = is_unchanged and most > goal.documents
+                    lags.append(ReplicaLag(shard, node, missing, is_frozen))
             if node in goals and (verification := self.verifications.get(node)):
                 is_far = missing > TRAILING_DOCUMENTS_MAX and not is_busy
                 is_overdue = now - goals[node].since >= CHECKPOINT_GRACE_US

@@ -16,8 +16,8 @@ from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases
 from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
-from tui.engines.couchdb.shard_maps import to_ring_layout
-from tui.engines.grouping import sort_nodes
+from tui.engines.couchdb.shard_maps import subranges_by_range, to_ring_layout
+from tui.engines.grouping import group_pairs, sort_nodes
 from tui.engines.replication import MEASURING
 
 KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
@@ -60,6 +60,7 @@ def collect_health_evidence(
                 if layout.quorum > 1:  # Without a quorum, writes return 202 and reads can be stale.
                     subject = f"the quorum of {subject}"
                     requirements.append(replace(data, subject=subject, needed=layout.quorum))
+    requirements += _write_quorums_with_frozen_copies(state, catch_ups, usable)
     for name, reply in state.replies.items():
         if names := [job.database for job in reply.splits if job.job_state in _ACTIVE_JOBS]:
             subject = f"the shard split of {describe_databases({*names})} on {name}"
@@ -70,6 +71,27 @@ def collect_health_evidence(
             subject = f"the catch-up of the copies on {each.node}"
             requirements.append(Requirement("operation", subject, nodes, len(nodes)))
     return Evidence(sort_nodes(state.members), tuple(requirements), caveats=(_EQUAL_DOCUMENTS,))
+
+
+def _write_quorums_with_frozen_copies(
+    state: ClusterState, catch_ups: Sequence[CatchUpProgress], usable: Sequence[NodeId]
+) -> Iterator[Requirement]:
+    """Yield a requirement for each range in which a running copy acknowledges no writes."""
+    frozen = group_pairs((shard, each.node) for each in catch_ups for shard in each.frozen)
+    for shard, nodes in sorted(frozen.items()):
+        shard_map = state.maps.by_database.get(shard.database)
+        if shard_map is None:
+            continue
+        owners = subranges_by_range(shard_map.placement).get(shard.range)
+        if not owners:
+            continue
+        yield Requirement(
+            "data",
+            f"writes to range {shard.range} of database {shard.database}",
+            nodes=tuple(name for name in usable if name in owners and name not in nodes),
+            needed=to_ring_layout(shard_map.placement).quorum,
+            notes=tuple(f"{name} doesn't count, because it stores no new writes" for name in nodes),
+        )
 
 
 def _node_replica(

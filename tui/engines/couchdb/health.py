@@ -26,6 +26,7 @@ from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import OUT_OF_SERVICE
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.engines.grouping import sort_nodes
+from tui.engines.moved import describe_moves
 from tui.view.format import counted, joined, with_verb
 
 SYNC_US: Final = 3_000_000
@@ -311,9 +312,11 @@ def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
     first = sides[-1] if len(sides) > 1 else [max(missing, key=lambda name: len(missing[name]))]
     peers = sort_nodes(peer for name in first for peer in missing.get(name, ()))
     peers = peers or sort_nodes(name for name in missing if name not in first)
+    cause = (
+        describe_moves(state.moved) if state.moved else "the nodes are running but not connected"
+    )
     finding = Finding(
-        "links-missing", f"Writes on {joined(first)} skip the copies on {joined(peers)}",
-        "the nodes are running but not connected",
+        "links-missing", f"Writes on {joined(first)} skip the copies on {joined(peers)}", cause,
         sort_nodes((*missing, *(peer for peers in missing.values() for peer in peers))),
         short=f"Writes on {name_or_count(first)} skip {name_or_count(peers)}",
         subcode="not-connected",

@@ -17,7 +17,7 @@ from cluster.config import TimeUs
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import ReplicaTracker
+from tui.engines.couchdb.copies import ReplicaTracker, Shard
 from tui.engines.couchdb.phrases import first_few_databases
 from tui.engines.couchdb.shard_maps import ShardMaps, find_added_owners
 from tui.engines.grouping import sort_nodes
@@ -52,6 +52,8 @@ class CatchUpProgress(NamedTuple):
     is_stalled: bool = False
     unevenly_split: tuple[str, ...] = ()
     """The first few databases whose copies can't be verified, because their ranges differ."""
+    frozen: tuple[Shard, ...] = ()
+    """The copies in service that don't store new writes."""
 
     @property
     def is_done(self) -> bool:
@@ -127,10 +129,14 @@ class RecoveryMonitor:
             amounts = len(pending) if name in verifications else total, sum(pending.values())
             before, since = self._progress.get(name, (amounts, now))
             progress[name] = amounts, since if before == amounts else now
+            frozen: tuple[Shard, ...] = ()
+            if name not in state.in_maintenance and not state.disconnected_peers(name):
+                frozen = tuple(lag.shard for lag in lags if lag.node == name and lag.is_frozen)
+            is_overdue = bool(behind) and now - progress[name][1] >= STALL_US
             catch_up = CatchUpProgress(
                 name, total, *amounts, first_few_databases(s.database for s in behind or pending),
                 _nodes_blocking_catch_up_check(state, name), name in state.in_maintenance, bool(behind),
-                is_stalled=bool(behind) and now - progress[name][1] >= STALL_US,
+                is_stalled=is_overdue or bool(frozen), frozen=frozen,
                 unevenly_split=first_few_databases(state.maps.unevenly_split_dbs.get(name, ())),
             )  # fmt: skip
             if catch_up.is_done and not catch_up.in_maintenance:

@@ -63,8 +63,13 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
         failovers = []  # No node can take over without a quorum.
     if unknown:
         return NodeStopImpact("unknown", failures, failovers, unknown)
-    if failures:
+    if any(requirement.kind != "operation" for requirement in broken):
         return NodeStopImpact("fails", failures, failovers, [])
+    doubtful_replicas = unknown_replica_checks(needed_unknown_replicas(evidence, stopped))
+    if failures:
+        # A list of interrupted operations alone would imply that requests keep working.
+        doubts = list(doubtful_replicas)
+        return NodeStopImpact("unknown" if doubts else "fails", failures, failovers, doubts)
     if evidence.members and set(evidence.members) <= set(stopped):
         everything = UnmetRequirement(Requirement("data", "all requests", ()))
         return NodeStopImpact("fails", [everything], [], [])
@@ -75,7 +80,7 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
         if rule_for(alarm.code).blocks_prediction and not ends_with_stop:
             reason = uncapitalize(alarm.impact, view.nodes)
             unknown.append(SkippedCheck("the remaining nodes", reason))
-    unknown += unknown_replica_checks(needed_unknown_replicas(evidence, stopped))
+    unknown += doubtful_replicas
     if not evidence.members:
         unknown.append(SkippedCheck("the remaining nodes", "the members are unknown"))
     return NodeStopImpact("unknown" if unknown else "safe", [], failovers, unknown)
