@@ -177,6 +177,13 @@ class Drill(DataStore):
         """
         return bool(targets(faults, *LAGS))
 
+    def remembers_lag(self) -> bool:
+        """Once messages flow again, only hints show the missing writes. A killed coordinator loses
+        the hints that it hadn't flushed.
+        """
+        hints = "SELECT files FROM system_views.pending_hints"
+        return any(self._run(node, hints, role="monitor") for node in self.rig.nodes)
+
     def requests(self, node: int) -> list[Request]:
         """Read and write every token range at QUORUM through a node.
 

@@ -287,6 +287,9 @@ class Round:
         try:
             until(lambda: not self._writer.read_replicas().behind(monotonic()), "the replicas", 45)
         except RigError:
+            if not self.system.remembers_lag():
+                self._summary["hidden_lag"] = self._writer.read_replicas().behind(monotonic())
+                return
             self._judge_replicas([self._status(self.rig.nodes)])
             raise BeyondRepairError("a replica didn't catch up") from None
 

@@ -213,6 +213,10 @@ class DataStore(System):
         """Return whether the servers show, without a scan, that these faults left a replica behind."""
         return True
 
+    def remembers_lag(self) -> bool:
+        """Return whether the servers of a repaired cluster still show that a replica lacks writes."""
+        return True
+
     def host_name(self, node: int) -> str:
         """Return the name of a node's host for `status --without`."""
         return self.rig.host(node)

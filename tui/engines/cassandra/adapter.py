@@ -200,6 +200,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
         self._delivery.update(state.compared)
+        self._recovery.track_unwritten_hints(state, self._delivery)
         self._poll_unhealthy_nodes_fully(state)
         return state
 

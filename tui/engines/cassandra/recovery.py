@@ -1,24 +1,28 @@
 """The recovery stages of failed nodes, and the repairs that follow. This module does no I/O.
 
 The shared code derives the stages for hints. No table shows that a node needs a repair, so `Recovery`
-remembers the outages that hints didn't cover, and the replacements. A repair leaves a trace only if
-it streams data, so the reminder also expires.
+remembers the outages that hints didn't cover, the hints that a crash might have lost, and the
+replacements. A repair leaves a trace only if it streams data, so the reminder also expires.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
+from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.health import exceeded_hint_windows_us
 from tui.engines.cassandra.replies import REPAIR, to_epoch_us
 from tui.engines.cassandra.state import REMINDER_US, ClusterState
 from tui.engines.findings import CandidateFinding
 from tui.engines.grouping import sort_nodes
+
+UNWRITTEN_HINTS_US: Final = 45_000_000
+"""Time that covers a write's timeout, `hints_flush_period` and the detection of a crash."""
 
 
 class _PendingRepair(NamedTuple):
@@ -35,6 +39,21 @@ class RepairTracker:
     def __init__(self) -> None:
         self._repairs: dict[NodeId, _PendingRepair] = {}
         """The repair that each failed node makes necessary."""
+        self._stalled_at: dict[tuple[NodeId, NodeId], int] = {}
+        """The last time at which each link, given as its sender and receiver, was stalled."""
+
+    def track_unwritten_hints(self, state: ClusterState, delivery: DeliveryTracker) -> None:
+        """Require a repair of each stalled replica whose coordinator fails. The coordinator keeps
+        its latest hints only in memory.
+        """
+        for receiver in state.reports:
+            for sender in delivery.senders(receiver, "behind"):
+                self._stalled_at[sender, receiver] = state.at
+        for (sender, receiver), at in list(self._stalled_at.items()):
+            if state.at - at > UNWRITTEN_HINTS_US:
+                del self._stalled_at[sender, receiver]
+            elif sender in state.down:
+                self._repairs[receiver] = _PendingRepair(receiver, state.at)
 
     def update(self, state: ClusterState) -> None:
         """Record the state of one poll."""
