@@ -3,6 +3,9 @@
 A forward accepts every local connection, and exits if the port in the pod then refuses it. A new
 forward is therefore tested with a connection of its own. After a failure, connections fail at once
 with the same error until another forward has passed that test.
+
+Each process runs the user's credential plugin, which can log in. The failed forwards therefore take
+turns, and share the limit on logins with the route itself.
 """
 
 from __future__ import annotations
@@ -11,8 +14,9 @@ import asyncio
 import errno
 import os
 import socket
-from collections.abc import Callable
-from contextlib import AsyncExitStack, suppress
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from math import inf
 from time import monotonic
 from typing import Final
@@ -27,9 +31,7 @@ from tui.routes.tunnel import RouteError, Tunnel
 LIST_EVERY_S: Final = 5.0
 """Seconds between two lists of the pods. A failed connection also causes a list."""
 RETRY_S: Final = 1.0
-"""Minimum seconds before an unknown host causes another list, or a failed forward is restarted."""
-DENIED_RETRY_S: Final = 6.0
-"""Additional seconds before another attempt at a forward that `kubectl` couldn't start."""
+"""Minimum seconds before an unknown host causes another list, and between two checks for a turn."""
 LIST_TIMEOUT_S: Final = 5.0
 """Timeout of a list, in seconds, in addition to twice the duration of the previous list."""
 FORWARD_TIMEOUT_S: Final = 15.0
@@ -53,7 +55,7 @@ class _PortForward:
         self.decided = asyncio.Event()
         """Set while either `port` or `error` is."""
         self.logins = LoginSchedule()
-        """Limits the restarts after an error, because each one runs the credential plugin."""
+        """The starts that didn't wait for a turn. They show whether a working forward flaps."""
 
 
 class KubernetesTunnel(Tunnel):
@@ -68,11 +70,14 @@ class KubernetesTunnel(Tunnel):
         self._context = selection.context
         self._listed_at = -inf
         self._list_took_s = 0.0
+        self._missing_hosts: deque[str] = deque(maxlen=FORWARDS_MAX)
+        """The hosts without a running pod that have already caused an extra list."""
         self._forwards: dict[tuple[str, int], _PortForward] = {}
         """The forwards by the pod's UID and the port."""
         self._open_ports: set[int | None] = set()
         """The ports that some pod has opened on its loopback address."""
         self._starts = asyncio.Semaphore(STARTS_MAX)
+        self._retries = asyncio.Lock()
         self._starting: dict[_PortForward, float] = {}
         """The time since which a connection has been waiting for each forward that is starting."""
 
@@ -155,7 +160,9 @@ class KubernetesTunnel(Tunnel):
 
     async def _dial(self, target: HostPort) -> socket.socket:
         pod = self.pod_at(target.host)
-        if not (pod and pod.is_running) and monotonic() - self._listed_at > RETRY_S:
+        is_known = (pod and pod.is_running) or target.host in self._missing_hosts
+        if not is_known and monotonic() - self._listed_at > RETRY_S:
+            self._missing_hosts.append(target.host)
             self._tasks.spawn(self._check_health())  # The pod might be new. The caller tries again.
         if pod is None:
             raise OSError(-1, f"no pod that matches {self.selection.selector} has this address")
@@ -166,9 +173,7 @@ class KubernetesTunnel(Tunnel):
             raise RouteError(f"more than {FORWARDS_MAX} ports would be forwarded")
         forward = self._forwards.setdefault(key, _PortForward())
         if forward.task is None or forward.task.done():
-            is_due = forward.logins.try_start(monotonic())
-            if is_due or forward.error is None:
-                forward.task = self._tasks.spawn(self._supervise_forward(forward, pod, target))
+            forward.task = self._tasks.spawn(self._supervise_forward(forward, pod, target))
         if not forward.decided.is_set():
             self._starting.setdefault(forward, monotonic())
             await forward.decided.wait()
@@ -193,17 +198,28 @@ class KubernetesTunnel(Tunnel):
                 refuses = f"pod {pod.name} refuses connections on its loopback address"
                 causes = "either its server is down or it listens only on the pod's IP address"
                 self._record_warning(target, f"{refuses}, so {causes}")
-        elif worked:
+        elif worked and forward.logins.try_start(monotonic()):
             self._record_interruption()
             forward.decided.clear()  # The next connection waits for a new forward.
-            return
         else:
+            if worked:
+                self._record_interruption()
             forward.error = RouteError(f"cannot forward a port of pod {pod.name}")
             self._record_warning(
                 target, f"{forward.error.detail} ({log.reason})", tunnel_at_fault=True
             )
-            await asyncio.sleep(DENIED_RETRY_S)
-        await asyncio.sleep(RETRY_S)
+
+    @asynccontextmanager
+    async def _turn_to_start(self, forward: _PortForward) -> AsyncGenerator[None]:
+        """Wait until a forward may start. A failed forward waits behind the other failed ones."""
+        if forward.error is None:
+            async with self._starts:
+                yield
+            return
+        async with self._retries:
+            while not self._logins.try_start(monotonic()):  # noqa: ASYNC110
+                await asyncio.sleep(RETRY_S)
+            yield
 
     async def _run_port_forward(
         self, forward: _PortForward, pod: Pod, target: HostPort, log: KubectlLogParser
@@ -212,7 +228,7 @@ class KubernetesTunnel(Tunnel):
             "port-forward", "--address=127.0.0.1", "--", f"pod/{pod.name}"
         )
         async with AsyncExitStack() as stack:
-            async with self._starts, asyncio.timeout(FORWARD_TIMEOUT_S):
+            async with self._turn_to_start(forward), asyncio.timeout(FORWARD_TIMEOUT_S):
                 started_at = monotonic()
                 kubectl = await stack.enter_async_context(
                     run_program([*command, f":{target.port}"], log.feed)

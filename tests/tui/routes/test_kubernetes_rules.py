@@ -114,23 +114,37 @@ async def test_refusal_inside_the_pod_blames_the_node_and_is_remembered(kubectl)
         assert list(tunnel.doubts) == [DB]
 
 
-async def test_forward_to_a_dead_server_backs_off_and_recovers(kubectl, monkeypatch):
-    monkeypatch.setattr("tui.routes.kubernetes.RETRY_S", 0)
-    kubectl.refusing = True
-    async with established() as tunnel:
-        end = kubectl.now + 30
+@pytest.mark.parametrize("failure", ["refusing", "denied"])
+@pytest.mark.parametrize("pods", [1, 4])
+async def test_failed_forwards_share_one_limit_and_all_recover(kubectl, monkeypatch, pods, failure):
+    async def poll_for(seconds: int) -> list[object]:
+        end = kubectl.now + seconds
         while kubectl.now < end:
-            with pytest.raises(ConnectionRefusedError):
-                await tunnel._connect(DB)
-            await until(lambda: len(tunnel._tasks) == 1)
+            connections = (tunnel._connect(HostPort(name, 7)) for name in kubectl.phases)
+            results = await asyncio.gather(*connections, return_exceptions=True)
+            for _ in range(30):
+                await asyncio.sleep(0)
             kubectl.now += 1
-        assert kubectl.count("port-forward") == 5
-        kubectl.refusing = False
-        kubectl.now += 10
-        with pytest.raises(ConnectionRefusedError):
+        return results
+
+    monkeypatch.setattr("tui.routes.kubernetes.RETRY_S", 0)
+    kubectl.phases = {f"db-{number}": "Running" for number in range(pods)}
+    async with established() as tunnel:
+        setattr(kubectl, failure, True)
+        assert all(isinstance(result, OSError) for result in await poll_for(30))
+        assert 4 <= kubectl.count("port-forward") - pods <= 5
+        setattr(kubectl, failure, False)
+        assert not any(isinstance(result, OSError) for result in await poll_for(10 * pods + 2))
+
+
+async def test_forward_that_keeps_breaking_waits_for_its_turn(kubectl):
+    async with established() as tunnel:
+        for _ in range(2):
             await tunnel._connect(DB)
-        await until(lambda: tunnel._open_ports)
-        await tunnel._connect(DB)
+            finish(kubectl.running[0], 1)
+            await until(lambda: not kubectl.running)
+        with pytest.raises(OSError, match="cannot forward"):
+            await tunnel._connect(DB)
 
 
 async def test_forward_that_cannot_start_blames_the_route(kubectl):
@@ -176,9 +190,9 @@ async def test_forward_ends_with_its_pod_or_with_the_route(kubectl, change, rout
 
 
 @pytest.mark.parametrize("host", ["db-1", "db-9"])
-async def test_host_without_a_running_pod_causes_a_list_at_a_limited_rate(kubectl, host):
+async def test_host_without_a_running_pod_causes_one_extra_list(kubectl, host):
     async with established() as tunnel:
-        for lists in (1, 2):
+        for lists in (1, 2, 2, 2):
             kubectl.now += RETRY_S
             with pytest.raises(OSError, match=r"Pending|app=db"):
                 await tunnel._connect(HostPort(host, 7))
