@@ -70,6 +70,8 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """
     term_name: str = "term"
     """The system's own word for the number that each election increases."""
+    state_names: tuple[tuple[str, str], ...] = ()
+    """The system's own names for the states in its member lists, as (state, name) pairs."""
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

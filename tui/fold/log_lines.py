@@ -102,12 +102,14 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
     by_gossip = not polled and payload.reporter not in (fact.node, "", name)
     source = f" (gossip from {payload.reporter})" if by_gossip else ""
+    if polled and (own_name := dict(traits_of(before.nodes).state_names).get(state.label)):
+        source = f" ({own_name})"
     match state:
         case MemberState.ALIVE:
             return _describe_member_alive(payload, old, source)
         case MemberState.SUSPECT:
             if polled:
-                return Phrase(f"suspects {name}", "warn")
+                return Phrase(f"suspects {name}{source}", "warn")
             if payload.via == "probe":
                 return None  # The node's SuspicionRaised has more details.
             return Phrase(

@@ -137,10 +137,10 @@ def test_stages_of_a_failover():
 
 def test_log_of_a_failover():
     assert failover.lines(failover.promoted())[-6:] == [
-        "m2 suspects m1",
-        "s1 suspects m1",
-        "m2 marked m1 as dead",
-        "s1 marked m1 as dead",
+        "m2 suspects m1 (PFAIL)",
+        "s1 suspects m1 (PFAIL)",
+        "m2 marked m1 as dead (FAIL)",
+        "s1 marked m1 as dead (FAIL)",
         "s1 took over the slots of m1",
         "m2 saw s1 take over from m1",
     ]

@@ -113,9 +113,10 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     causes = [_failure_text(each) for each in episode.failures[:CAUSES_MAX]]
     explained: dict[str, str] = {}
     for impact in sorted(episode.impacts, key=worst_first):
-        if impact.cause:  # A cause such as "its disk is full" needs its subject.
-            explained.setdefault(impact.cause, f"{impact.impact}: {impact.cause}")
-    causes += list(explained.values())[:CAUSES_MAX]
+        # The diagnosis of one impact changes during a failure, so keep the one that lasted longest.
+        if impact.cause and impact.cause not in explained.values():
+            explained.setdefault(impact.impact, impact.cause)
+    causes += [f"{impact}: {cause}" for impact, cause in explained.items()][:CAUSES_MAX]
     yield from ("", "### Observed cause", "")
     yield from (f"- {_escape(cause)}" for cause in dict.fromkeys(causes or ["None was observed."]))
 

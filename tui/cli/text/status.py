@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
+from tui.status.state.coverage import NO_REPLY
 from tui.status.state.observed import skipped_text
 from tui.status.text.finding_text import describe_finding, uncapitalize
 from tui.view.format import counted, joined
@@ -198,11 +199,12 @@ def _node_rows(report: Status) -> list[list[str]]:
     ]
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
     for node in report.nodes:
-        state = "cut off" if node.cut_off else "hung" if node.stuck else node.state
+        state = "cut off" if node.cut_off else NO_REPLY if node.stuck else node.state
         share = None if node.share is None else f"{100 * node.share:.1f}%"
         role = _format_master(node.rule) if has_master else share
         keys = None if not node.keys and node.name in unchecked else node.keys
-        cells = node.name, state, node.incarnation, role, keys, node.hints, _format_peer_views(node)
+        views = _format_peer_views(node, report.state_names)
+        cells = node.name, state, node.incarnation, role, keys, node.hints, views
         rows.append(["-" if cell is None else str(cell) for cell in cells])
     if report.architecture is None:  # Omit the columns that an external system doesn't report.
         has_data = [any(row[i] not in ("-", "0.0%") for row in rows[1:]) for i in range(7)]
@@ -251,9 +253,10 @@ def _recovery_advice(report: Status) -> list[str]:
     down = [node.name for node in report.nodes if node.state in ("dead", "removed")]
     stuck = [NodeId(node.name) for node in report.nodes if node.stuck]
     if stuck:
-        verb, processes = ("is", "its process") if len(stuck) == 1 else ("are", "their processes")
+        verb = "is" if len(stuck) == 1 else "are"
         lines.append(
-            f"{joined(stuck, len(stuck))} {verb} {silence_causes()}: run kill -CONT on {processes}."
+            f"{joined(stuck, len(stuck))} {verb} {silence_causes()}: check the host, and resume a "
+            "paused process with kill -CONT."
         )
     silent = (node.name for node in report.nodes if node.state == "suspect" and not node.reporting)
     if suspects := [NodeId(name) for name in silent if name not in misconfigured]:
@@ -328,13 +331,13 @@ class StatusWatch:
         return [*separator, format_time(now), *status_text(report, width, summary)]
 
 
-def _format_peer_views(node: NodeStatus) -> str:
+def _format_peer_views(node: NodeStatus, state_names: Mapping[str, str]) -> str:
     """Summarize which state the other nodes report for a node. For example, "alive by 4" means that
     four peers consider it alive. If the peers disagree, they are listed by name.
     """
     observers_by_state: dict[str, list[str]] = {}
     for observer, state in node.seen_by.items():
-        observers_by_state.setdefault(state, []).append(observer)
+        observers_by_state.setdefault(state_names.get(state, state), []).append(observer)
     if len(observers_by_state) == 1:
         state, observers = next(iter(observers_by_state.items()))
         return f"{state} by {len(observers)}"

@@ -50,7 +50,7 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
 from tui.status.state.pods import terminating_nodes
 from tui.status.state.requirements import fault_tolerance, unmet_requirements
-from tui.status.state.system import engine_info, reports_metric
+from tui.status.state.system import engine_info, reports_metric, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import abbreviate_names, joined
 from tui.view.model import ClusterView, NodeView
@@ -303,6 +303,8 @@ class Status(Struct, frozen=True):
     """The result for each address, if no node could be read."""
     assumptions: list[str] = []
     """The things that the verdict assumes, because the system can't show them."""
+    state_names: dict[str, str] = {}
+    """An external system's own names for the states in `seen_by`, such as PFAIL for "suspect"."""
 
 
 def build_status(view: ClusterView, now: int) -> Status:
@@ -358,6 +360,7 @@ def build_status(view: ClusterView, now: int) -> Status:
         assumptions=[
             c.text for c in assessment.evidence.caveats if c.kind == "assumption" and not c.nodes
         ],
+        state_names=dict(traits_of(view.nodes).state_names),
     )
 
 

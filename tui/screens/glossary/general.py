@@ -62,6 +62,8 @@ ENTRIES: Final = (
       "A dead node did not respond in time, so the cluster continues without it. It might still run behind a broken link.",
       make_nodes_in_state_describer("dead", "removed"),
       external_definition="A dead node no longer responds to its peers. It might still run behind a broken link."),
+    E(("no reply",),
+      "The port accepts connections, but the node doesn't respond. It is paused, hung, or down behind a forwarded port."),
     E(("removed",),
       "The node was dead for so long that its partitions were re-replicated on other nodes.",
       make_nodes_in_state_describer("removed")),

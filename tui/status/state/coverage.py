@@ -255,6 +255,8 @@ _ROLE: Final[dict[StateName, str]] = {
     "starting": "joining",
     "silent": "muted",
 }
+NO_REPLY: Final = "no reply"
+"""The label of a node whose port accepts connections. It names no cause, because several fit."""
 
 
 class NodeState(Struct, frozen=True):
@@ -275,7 +277,7 @@ class NodeState(Struct, frozen=True):
     @property
     def label(self) -> str:
         """The label that the dashboard shows for this state."""
-        return "cut off" if self.cut_off else "hung" if self.hung else self.word
+        return "cut off" if self.cut_off else NO_REPLY if self.hung else self.word
 
     @property
     def theme_role(self) -> str:

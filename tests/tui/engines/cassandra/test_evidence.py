@@ -1,6 +1,7 @@
 """Tests of the replicas and consistency levels on which Cassandra's predictions rest."""
 
 from contextlib import AsyncExitStack
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from tests.tui.engines.cassandra.scenarios import LOCAL, N1, N2, N3, N4, N7, SET
 from tests.tui.engines.scenario import Session
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence
+from tui.engines.cassandra.recovery import RepairTracker
 from tui.status.state.requirements import fault_tolerance, replicas_in_state
 
 
@@ -46,3 +48,15 @@ async def test_the_default_role_logs_in_at_quorum(session: Session) -> None:
     for user, is_fragile in (("monitor", False), ("cassandra", True)):
         evidence = collect_health_evidence(cluster._adapter._state, DeliveryTracker(), user)
         assert bool(fault_tolerance(evidence).single_points) == is_fragile
+
+
+@pytest.mark.parametrize(
+    ("crashed", "after_s", "repairs"), [(N1, 20, [N2]), (N1, 60, []), (N3, 20, [])]
+)
+def test_stalled_replica_needs_a_repair_if_its_coordinator_crashes(crashed, after_s, repairs):
+    tracker = RepairTracker()
+    stalled = SimpleNamespace(senders=lambda _receiver, _state: [N1])
+    tracker.track_unwritten_hints(SimpleNamespace(reports=[N2], down=(), at=0), stalled)
+    later = SimpleNamespace(reports=[N2], down=[crashed], at=after_s * 1_000_000)
+    tracker.track_unwritten_hints(later, DeliveryTracker())
+    assert [each.finding.nodes[0] for each in tracker.check_pending_repairs(later)] == repairs

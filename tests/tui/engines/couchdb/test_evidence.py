@@ -189,3 +189,29 @@ async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: F
         seen = await inspector.settled()
     assert alarms(seen) == ["idle-member-down"]
     assert predict_outage(seen.view, seen.poll.at, ["127.0.0.11"]).nodes == [C1, "c5@127.0.0.11"]
+
+
+async def test_copy_that_stores_no_new_writes_does_not_count_for_the_quorum(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    lagging, *others = RECORDED["shard_map"]["by_range"][FIRST_RANGE]
+    cluster.nodes[lagging].documents[FIRST_RANGE] = 3
+    seen = await inspector.finds("catching-up")
+    assert predict_outage(seen.view, seen.poll.at, others[:1]).outcome == "unknown"
+    for name in others:
+        cluster.nodes[name].documents[FIRST_RANGE] = 20
+    seen = await inspector.finds("copies-behind")
+    prediction = predict_outage(seen.view, seen.poll.at, others[:1])
+    assert (prediction.outcome, prediction.failures[0].remaining) == ("fails", others[1:])
+
+
+async def test_other_address_is_reported_only_while_the_node_is_disconnected(
+    cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    translated = {C4.partition("@")[2]: "127.0.0.99"}
+    monkeypatch.setattr("tui.engines.couchdb.adapter.reached_ip", lambda _, ip: translated.get(ip))
+    assert (await inspector.settled()).status.fine
+    cluster.split(C4)
+    seen = await inspector.until(lambda seen: "not-connected" in alarms(seen))
+    assert any("127.0.0.99" in reason.cause for reason in seen.status.reasons)
+    assert "restore the old one" in next_step(seen)

@@ -11,6 +11,7 @@ import pytest
 
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part, shorten
+from tui.cli.text.status_report import predict_outage
 from tui.engines.etcd.client import RANGE, STATUS
 from tui.engines.poll import Poll
 from tui.status.state.requirements import replicas_in_state
@@ -93,3 +94,13 @@ async def test_members_are_compared_by_index_and_revision(
     seen = cluster.observations[-1]
     assert sorted(each.node for each in replicas_in_state(seen.poll.evidence, state)) == names
     assert seen.status.fine == (state == "current")
+
+
+@pytest.mark.parametrize(("field", "without_n1"), [("AppliedIndex", "safe"), ("Index", "fails")])
+async def test_member_that_has_the_log_counts_for_the_quorum(cluster, field, without_n1) -> None:
+    text = cluster.answers[AT_N3][STATUS]
+    cluster.answers[AT_N3][STATUS] = text.replace(f'{field}":"9"', f'{field}":"8"')
+    await cluster.look(7, 1)
+    seen = cluster.observations[-1]
+    assert [reason.subcode for reason in seen.status.reasons] == ["log-behind"]
+    assert predict_outage(seen.view, seen.poll.at, ["n1"]).outcome == without_n1

@@ -21,6 +21,7 @@ from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import build_status
 from tui.compat.sources import poll_once
+from tui.engines.redis.health.rejections import NO_ENDPOINT
 from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
 from tui.status.health.findings import health_findings
@@ -366,3 +367,18 @@ async def test_closed_port_is_a_refused_connection() -> None:
 def test_invalid_address_reports_the_expected_format(address: str) -> None:
     with pytest.raises(EngineError, match=r"rediss?://\[USER:PASSWORD@\]HOST:PORT"):
         open_adapter(address, lambda _word: None)
+
+
+@pytest.mark.slow
+@real
+@needs_redis
+async def test_discovered_node_lists_the_shards_only_if_it_redirects_by_name(six: Servers) -> None:
+    seed, by_name = six.ports[0], six.ports[-1]
+    six.say(by_name, "CONFIG", "SET", "cluster-preferred-endpoint-type", "hostname")
+    async with watching(f"redis://127.0.0.1:{seed}") as watcher:
+        await watcher.until(
+            "the wrong redirect",
+            lambda: NO_ENDPOINT in [finding.subcode for finding in watcher.view.adapter_findings],
+        )
+    asked = [p for p in six.ports if "cluster|shards" in six.say(p, "INFO", "commandstats")]
+    assert asked == [seed, by_name]

@@ -105,7 +105,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
     cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
-    step = f"resume {'it' if one else 'them'} with kill -CONT"
+    step = f"resume {'it' if one else 'them'} if paused (kill -CONT)"
     if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
@@ -114,7 +114,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
         if poll.hung & poll.down:
             causes = silence_causes("paused, hung or unable to join")
             short = f"{'it is' if one else 'they are'} {causes}"
-            step = f"{step} if paused; otherwise, {CHECK_PEER_URLS}"
+            step = f"{step}; otherwise, {CHECK_PEER_URLS}"
         cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
         due = f"If paused, {joined(names)} will respond again once resumed (kill -CONT)"
         finding = Finding(
@@ -125,16 +125,22 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             outlook=due,
             next_step=step,
             short_cause=short,
-            first_step=f"resume {'it' if one else 'them'}, or read the log",
-            short_step=f"resume {'it' if one else 'them'}, or read the log",
+            first_step="check the host and the log",
+            short_step="check the host and the log",
             subcode="member-hung",
         )
         yield CandidateFinding(finding, SETTLES_US, report_at_once=True)
     # Otherwise, `check_quorum` reports the outage.
     elif len(set(poll.voters) - poll.down) >= poll.quorum_size:
         impact = "All writes and linearizable reads hang"
+        step = "if paused, run kill -CONT"
         finding = Finding(
-            "queries-refused", impact, cause, tuple(names), next_step=step, subcode="majority-hung"
+            "queries-refused",
+            impact,
+            cause,
+            tuple(names),
+            next_step=step,
+            subcode="majority-hung",
         )
         if len(left) >= poll.quorum_size:
             short = f"the leader {joined(names)} is {silence_causes()}"

@@ -231,11 +231,15 @@ def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[RepairSte
             short = f"{resume} first"
             steps.append(
                 RepairStep(
-                    "resume-first", f"{short} (kill -CONT), or {whose} keys will be lost", short
+                    "resume-first",
+                    f"{short} if paused, or {whose} keys will be lost",
+                    short,
                 )
             )
         else:
-            steps.append(RepairStep("resume", f"{resume} (kill -CONT)", resume))
+            steps.append(RepairStep("resume", f"{resume} if paused", resume))
+        note = "use kill -CONT on a paused process, and otherwise check the host"
+        steps.append(RepairStep("note", note))
     return steps + _restart_steps(poll, stopped)
 
 
@@ -314,7 +318,7 @@ def rejoin_steps(
     former = [id_ for id_ in (*stopped, *unknown) if not poll.lines[id_].master]
     actions = (
         ("copy-files", former, "copy the files of {} first", ", because a former master deletes its data when it rejoins"),
-        ("resume", hung, "resume {}", " (kill -CONT), or check for a hung host"),
+        ("resume", hung, "resume {}", " if paused (kill -CONT), or check the host"),
         ("start", stopped, "start {}", ""),
         ("check-host", unknown, "check whether the host of {} is up", ", and start any stopped server"),
         ("check-bus", cut_off, "test the cluster bus port of {}", ""),

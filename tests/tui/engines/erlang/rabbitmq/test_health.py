@@ -16,7 +16,7 @@ from tests.tui.engines.erlang.scenarios import SLOW_SERVER
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.rabbitmq.state import LogPosition
 from tui.engines.erlang.replies import UnreachableNodes
-from tui.engines.erlang.runtime_state import DistributionSettings
+from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 from tui.status.state.requirements import replicas_in_state, unmet_requirements
 from tui.status.text.finding_text import describe_finding
 
@@ -334,3 +334,11 @@ async def test_transient_queue_needs_its_broker_despite_an_unsynchronized_mirror
     answers[MQ1], _ = await replay_with("healthy", MQ1, "ets:select(rabbit_queue", rows(row))
     assert requirements(answers)["transient queue `mail`"] == (1, MQ1)
     assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == [MQ2]
+
+
+@pytest.mark.parametrize(("state", "is_reported"), [("healthy", True), ("one_down", False)])
+async def test_lock_holder_is_not_blamed_while_a_broker_has_a_problem(state, is_reported):
+    answers = await replay(state)
+    lock = GlobalLock("global", "<0.9.0>", MQ1, is_registry_lock=True, held_s=3.0)
+    answers[MQ1] = answers[MQ1]._replace(global_locks=(lock,))
+    assert (("global-lock-held", MQ1) in summary(answers)) == is_reported

@@ -94,7 +94,7 @@ async def test_dead_shard_is_followed_by_clusterdown(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(
-    ("is_hung", "state", "step"), [(0, "dead", "start"), (1, "hung", "resume")]
+    ("is_hung", "state", "step"), [(0, "dead", "start"), (1, "no reply", "resume")]
 )
 async def test_failed_replica_has_a_state_and_a_next_step(
     monkeypatch: pytest.MonkeyPatch, is_hung: bool, state: str, step: str
@@ -108,7 +108,7 @@ async def test_failed_replica_has_a_state_and_a_next_step(
     assert result.reasons[0].next_step.startswith(f"{step} r7804")
     assert ("dead" in "".join(reason.text for reason in result.reasons)) != is_hung
     lines = status_text(result)
-    assert ["r7804", state] in [line.split()[:2] for line in lines]
+    assert any(line.startswith(f"r7804  {state} ") and "FAIL by 5" in line for line in lines)
     assert "partition" not in "".join(lines)
 
 
@@ -117,3 +117,17 @@ async def test_narrowest_verdict_starts_with_the_outage(variant: str) -> None:
     seen = await outages.dead_master.last(variant)
     assert "CLUSTERDOWN" in brief_verdict(seen.view, seen.poll.at, 36).text[:36]
     assert "r7002" in brief_verdict(seen.view, seen.poll.at, 64).text[:64]
+
+
+@pytest.mark.parametrize("reaches_voters", [True, False])
+async def test_failover_is_expected_only_if_the_replica_reaches_the_voters(
+    monkeypatch: pytest.MonkeyPatch, reaches_voters: bool
+) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    await cluster.look()
+    del cluster.answers["127.0.0.1:7801"]
+    if not reaches_voters:
+        replica = cluster.answers["127.0.0.1:7804"]
+        replica.nodes = [n.replace("@17802 master", "@17802 master,fail?") for n in replica.nodes]
+    reason = (await cluster.look(0.2)).reasons[0]
+    assert reason.must_start == ([] if reaches_voters else ["r7801"])
