@@ -15,7 +15,7 @@ from typing import Any, ClassVar, Final
 from urllib.parse import quote
 
 from tests.bench.drills.faults import Fault, targets
-from tests.bench.drills.journals.connection import Connection
+from tests.bench.drills.journals.connection import TIMEOUT_S, Connection
 from tests.bench.drills.journals.couchdb import RANGES, CouchConnection, document_id
 from tests.bench.drills.json_client import JsonClient
 from tests.bench.drills.rig import RigError, in_parallel, until
@@ -207,6 +207,15 @@ class Drill(DataStore):
                 # synchronization if a node connects before it has finished starting.
                 with suppress(RigError):  # `_call` treats the normal response, 202, as an error.
                     self._call(1, "POST", f"/{database}/_sync_shards", {})
+                return False
+        return True
+
+    def is_readable(self, node: int) -> bool:
+        """Return whether a login completes. It waits for the nodes that store `_users`."""
+        with closing(self._http(node)) as client:
+            try:
+                client.call("GET", "/_membership", timeout_s=TIMEOUT_S)
+            except RigError:
                 return False
         return True
 

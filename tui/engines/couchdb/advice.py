@@ -49,10 +49,11 @@ def choose_repair_step(
     state: ClusterState, catch_ups: Sequence[CatchUpProgress], faults: Mapping[Shard, ReplicaStates]
 ) -> RepairStep | None:
     """Return the next action, or None if no node or copy needs one."""
+    rejoin = _step_to_restore_nodes(state, catch_ups, has_disk_faults=bool(faults))
+    rejoin = rejoin or _step_to_reconnect(state)
     return (
         _step_to_stop_divergence(state)
-        or _step_to_restore_nodes(state, catch_ups, has_disk_faults=bool(faults))
-        or _step_to_reconnect(state)
+        or _with_address_check(state, rejoin)
         or _step_to_repair_disks(faults)
         or _step_to_fix_shard_map(state)
         or _step_to_recover_documents(state)
@@ -161,14 +162,20 @@ def _step_to_reconnect(state: ClusterState) -> RepairStep | None:
         f"cookie in vm.args; GET /_node/{state.disconnected_peers(name)[0]}/_system on {name} "
         "retries at once; create no database until they reconnect"
     )
-    short = "check the nodes' ports and cookies"
-    if state.moved:
-        text = (
-            "if an address has changed, restore the old one; don't rename the node, because the "
-            f"shard maps contain its name; otherwise, {text}"
-        )
-        short = "check for changed addresses"
-    return RepairStep(text, short, (*_SHORTAGES[:2], "not-connected"))
+    return RepairStep(
+        text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected")
+    )
+
+
+def _with_address_check(state: ClusterState, step: RepairStep | None) -> RepairStep | None:
+    """Put the check for changed addresses first, if a disconnected node responds at another one."""
+    if step is None or not state.moved:
+        return step
+    text = (
+        "if an address has changed, restore the old one; don't rename the node, because the shard "
+        f"maps contain its name; otherwise, {step.text}"
+    )
+    return RepairStep(text, "check for changed addresses", step.subcodes)
 
 
 def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep | None:

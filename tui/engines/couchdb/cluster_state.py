@@ -71,10 +71,12 @@ class ClusterState:
         """The nodes in `down` whose HTTP port is closed. The others might only be cut off."""
         self.in_maintenance = tuple(n for n, r in self.replies.items() if r.status == MAINTENANCE)
         self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
+        # A closed port shows that a peer is down, whatever the address of the remaining node is.
+        is_alone = any(map(self.are_all_peers_down, self.replies)) and not self.stopped
         self.moved = sorted(
             each
             for each in at_other_addresses
-            if each.name in self.replies and self.disconnected_peers(each.name)
+            if each.name in self.replies and (self.disconnected_peers(each.name) or is_alone)
         )
         """The disconnected members that respond at another IP address than the one in their name."""
 

@@ -57,6 +57,8 @@ def check_cluster(
         if state.in_maintenance and explained.issuperset(state.in_maintenance):
             progress = _describe_maintenance(catch_ups)
             shortage = replace(shortage, cause=shortage.cause + f"; {progress}" * bool(progress))
+        if state.moved and len(state.replies) == 1:
+            shortage = replace(shortage, cause=f"{shortage.cause}; {describe_moves(state.moved)}")
         passes = state.hung.isdisjoint(shortage.nodes)
         by_subcode[shortage.subcode] = [
             CandidateFinding(shortage, SETTLE_US, report_at_once=passes)
