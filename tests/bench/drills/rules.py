@@ -57,6 +57,14 @@ class Experience(NamedTuple):
             return frozenset(("read", "write"))
         return frozenset(r.operation for each in self.requests.values() for r in each if r.error)
 
+    @property
+    def fails_everywhere(self) -> bool:
+        """Whether a read or a write at the usual consistency level failed through every node."""
+        return all(
+            any(request.error and request.operation in ("read", "write") for request in each)
+            for each in self.requests.values()
+        )
+
     def failures(self) -> list[str]:
         return [
             f"{request.operation} {request.subject} through n{node}: {request.error}"
@@ -96,14 +104,18 @@ def judge_verdict(
     if report.exit_status not in (0, 1) or not report.document:
         yield Violation("no-verdict", f"exit status {report.exit_status}: {report.verdict}")
         return
+    reasons = report.document["reasons"]
     if client.failing and report.exit_status == 0 and not _is_blind_spot(system, faults, report):
+        yield Violation("missed-outage", report.verdict)
+    is_reassuring = report.verdict.startswith("Still serving")
+    if is_reassuring and client.fails_everywhere and not any(map(system.claim, reasons)):
         yield Violation("missed-outage", report.verdict)
     if not faults and not report.is_healthy:
         yield Violation("not-healthy", report.verdict)
     if client.failing and _ignores_new_addresses(system, faults, report, readable):
         yield Violation("missed-address", report.verdict)
     working = {system.name(node) for node in _working_nodes(system, faults)}
-    for reason in report.document["reasons"]:
+    for reason in reasons:
         claim = system.claim(reason)
         if claim and not (client.failing if claim == "any" else claim in client.failing):
             yield Violation("false-outage", f"{reason['word']}: {reason['text']}")

@@ -282,3 +282,19 @@ async def test_a_measurement_does_not_end_on_an_expired_report(monkeypatch) -> N
     monkeypatch.setattr(polled, "AGAIN_S", 0)
     monkeypatch.setattr(polled, "open_adapter", lambda *_, **__: SlowAdapter(poll()))
     assert (await polled.read_cluster("etcd://127.0.0.1:1")).at == later + 1
+
+
+@pytest.mark.parametrize(
+    ("state", "merges_reads", "expected"),
+    [
+        ("current", False, [("copies-missing", True)]),
+        ("diverged", False, [("copies-missing", False)]),
+        ("behind", True, [("copies-missing", False)]),
+        ("behind", False, [("too-few-owners", False), ("copies-missing", False)]),
+    ],
+)
+def test_two_risks_that_break_a_quorum_are_not_called_serving(state, merges_reads, expected):
+    risk = Finding("copies-missing", "A copy is missing", nodes=(B,), clients_served=True)
+    result = with_replica(Replica(C, "peer", state), nodes=(A, C), merges_reads=merges_reads)
+    view = fold(ClusterView(), PollDiffer(1).diff(replace(result, findings=(risk,))))
+    assert [(each.code, each.clients_served) for each in view.adapter_findings] == expected
