@@ -128,6 +128,16 @@ class ClusterState:
             return tuple(lacking)
         return tuple(min(reversed(holders.values()), key=len))
 
+    def responsible_nodes(self, involved: Iterable[NodeId]) -> tuple[NodeId, ...]:
+        """Replace each node that only lacks its connections to moved members with those members."""
+        moved = {each.name for each in self.moved}
+        responsible: set[NodeId] = set()
+        for name in involved:
+            is_working = name in self.replies and name not in (*moved, *self.in_maintenance)
+            peers = self.disconnected_peers(name) if is_working else []
+            responsible.update(peers if peers and moved.issuperset(peers) else [name])
+        return sort_nodes(responsible)
+
     def are_all_peers_down(self, name: NodeId) -> bool:
         """Return whether the cluster has other members, and all of them are down."""
         return 0 < len(self.members - {name}) == len(self.down)

@@ -59,6 +59,7 @@ def check_cluster(
             shortage = replace(shortage, cause=shortage.cause + f"; {progress}" * bool(progress))
         if state.moved and len(state.replies) == 1:
             shortage = replace(shortage, cause=f"{shortage.cause}; {describe_moves(state.moved)}")
+        shortage = replace(shortage, nodes=state.responsible_nodes(shortage.nodes))
         passes = state.hung.isdisjoint(shortage.nodes)
         by_subcode[shortage.subcode] = [
             CandidateFinding(shortage, SETTLE_US, report_at_once=passes)
@@ -319,7 +320,7 @@ def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
     )
     finding = Finding(
         "links-missing", f"Writes on {joined(first)} skip the copies on {joined(peers)}", cause,
-        sort_nodes((*missing, *(peer for peers in missing.values() for peer in peers))),
+        state.responsible_nodes({*missing}.union(*missing.values())),
         short=f"Writes on {name_or_count(first)} skip {name_or_count(peers)}",
         subcode="not-connected",
     )  # fmt: skip

@@ -214,4 +214,5 @@ async def test_other_address_is_reported_only_while_the_node_is_disconnected(
     cluster.split(C4)
     seen = await inspector.until(lambda seen: "not-connected" in alarms(seen))
     assert any("127.0.0.99" in reason.cause for reason in seen.status.reasons)
+    assert {finding.nodes for finding in seen.poll.findings if finding.alarm} == {(C4,)}
     assert "restore the old one" in next_step(seen)
