@@ -224,10 +224,10 @@ async def member_cut_off(session: Session) -> None:
 async def members_fall_behind(session: Session) -> None:
     cluster = play(session, "quiet")
 
-    def write(port: str, index: int) -> None:
+    def write(port: str, index: int, fields: str = "raft(?:Applied)?Index") -> None:
         text = cluster.answers[port][etcd_member.STATUS]
         cluster.answers[port][etcd_member.STATUS] = re.sub(
-            r'(raft(?:Applied)?Index":)"\d+"', rf'\g<1>"{index}"', text
+            rf'({fields}":)"\d+"', rf'\g<1>"{index}"', text
         )
 
     for second in range(8):
@@ -237,6 +237,8 @@ async def members_fall_behind(session: Session) -> None:
         await cluster.look(1, 1)
     for second in range(8, 16):
         write(AT_N2, 10_000 + 1_000 * second)
+        # The leader can commit only while one follower receives the entries.
+        write(AT_N1, 10_000 + 1_000 * second, fields="raftIndex")
         await cluster.look(1, 1)
 
 
