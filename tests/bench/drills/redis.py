@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Final
 
-from tests.bench.drills.faults import LAGS, Fault, targets
+from tests.bench.drills.faults import LAGS, MOVES, Fault, targets
 from tests.bench.drills.journals.connection import Connection
 from tests.bench.drills.journals.redis import RedisConnection
 from tests.bench.drills.redis_client import RedisClient
@@ -190,6 +190,8 @@ class Drill(DataStore):
         super().repair(faults)
         if targets(faults, *LAGS):
             self._set_replication_timeout(4)
+        for node in targets(faults, *MOVES):
+            until(lambda n=node: self._follows_current_address(n), f"n{node}'s master", 60)
         emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
         if not emptied:
             return
@@ -212,6 +214,16 @@ class Drill(DataStore):
                     self._say(node, "CLUSTER", "FORGET", identity)
         for node in emptied:
             self._add_replica(node, members[0])
+
+    def _follows_current_address(self, node: int) -> bool:
+        """Return whether a node is a master or has its master's address, and otherwise correct it.
+        A replica keeps the old address if it learns of the new one only through gossip.
+        """
+        info = self._info(node)
+        if info["role"] == "master" or info["master_host"] in map(self.rig.host, self.rig.nodes):
+            return True
+        self._replicate(node, next(row[3] for row in self._table(node) if "myself" in row[2]))
+        return False
 
     def _rewrite_log(self, node: int) -> None:
         """Rewrite a node's append-only file with BGREWRITEAOF, and wait for the rewrite to finish.

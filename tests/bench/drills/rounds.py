@@ -155,6 +155,7 @@ class Round:
         client = self._judge_verdicts()
         damage = Damage(round(self._writer.longest_gap_s(killed_at), 1))
         self._summary["gap_s"] = damage.longest_gap_s
+        self._writer.stop()  # Further writes would only slow down the read-back.
         if not client.failing:
             try:
                 damage = damage._replace(lost=self._count_lost(prediction, replicas))

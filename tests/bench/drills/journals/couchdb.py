@@ -12,6 +12,7 @@ from tests.bench.drills.json_client import JsonClient
 from tests.bench.drills.rig import RigError
 
 RANGES: Final = 4
+_PAGE_ROWS: Final = 2_000
 
 
 def document_id(prefix: str, index: int) -> str:
@@ -61,8 +62,15 @@ class CouchConnection(Connection):
         return quote(f"shards/{name}/ledger{suffix}", safe=""), owners
 
     def _read_shard(self, node_name: str, path: str) -> Values:
-        query = f"include_docs=true&startkey=%22{self._prefix}-%22&endkey=%22{self._prefix}-z%22"
-        rows = self._get(f"/_node/{node_name}/{path}/_all_docs?{query}")["rows"]
+        """Read the journal in pages, because one request would time out after heavy writes."""
+        query = f"include_docs=true&limit={_PAGE_ROWS}&endkey=%22{self._prefix}-z%22"
+        rows, start = [], f"{self._prefix}-"
+        while True:
+            page = self._get(f"/_node/{node_name}/{path}/_all_docs?{query}&startkey=%22{start}%22")
+            rows += page["rows"]
+            if len(page["rows"]) < _PAGE_ROWS:
+                break
+            start = rows[-1]["id"]
         if any(row["doc"] is None for row in rows):
             raise RigError(f"{node_name} lists documents that it can't read")
         return {row["doc"]["number"]: row["doc"]["value"] for row in rows}

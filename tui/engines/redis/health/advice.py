@@ -336,7 +336,28 @@ def rejoin_steps(
             text = action.format(f"those {len(ids)} nodes")
         steps.append(RepairStep(code, f"{text}{detail}", short))
         previous = ids
-    return steps
+    return [*steps, *_old_master_address_steps(poll, stalled_ids)]
+
+
+def _old_master_address_steps(
+    poll: PollResult, replica_ids: Collection[str]
+) -> Iterator[RepairStep]:
+    """Yield a step for each replica that connects to another address than its master has.
+
+    Redis keeps the old address if the replica learns of the new one only through gossip.
+    """
+    for id_ in sorted(poll.answers.keys() & replica_ids):
+        answer = poll.answers[id_]
+        master = next((k for k in answer.known if k.id == answer.own_entry.master), None)
+        tried = answer.info.get("master_host", "")
+        if master is None or not master.ip or tried in ("", master.ip, master.host):
+            continue
+        yield RepairStep(
+            "old-master-address",
+            f"{poll.name_of(id_)} connects to {tried} instead of {master.ip}, so back up its data, "
+            f"which a sync replaces, and then run CLUSTER REPLICATE {master.id} there",
+            "reconnect the replica",
+        )
 
 
 def _masters_without_persistence(poll: PollResult) -> list[NodeId]:

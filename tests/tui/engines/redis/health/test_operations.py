@@ -131,3 +131,11 @@ async def test_failover_is_expected_only_if_the_replica_reaches_the_voters(
         replica.nodes = [n.replace("@17802 master", "@17802 master,fail?") for n in replica.nodes]
     reason = (await cluster.look(0.2)).reasons[0]
     assert reason.must_start == ([] if reaches_voters else ["r7801"])
+
+
+@pytest.mark.parametrize("master_host", ["127.0.0.1", "127.0.0.9"])
+async def test_replica_that_tries_an_old_address_gets_a_step(monkeypatch, master_host) -> None:
+    cluster = Recorded(monkeypatch, "linkdown")
+    cluster.answers["127.0.0.1:7805"].info["master_host"] = master_host
+    step = (await cluster.look(5)).reasons[0].next_step
+    assert ("CLUSTER REPLICATE" in step) == (master_host != "127.0.0.1")
