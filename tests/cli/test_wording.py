@@ -255,7 +255,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-hung": (
         lambda: status_with(DEAD, N4, window_fails=HANGS),
-        ["n4 is paused or hung: run kill -CONT on its process"],
+        ["n4 is paused or hung: check the host"],
     ),
     "status-suspect": (
         lambda: status_with(SUSPECTED + 100_000, N4, window_fails=HANGS),

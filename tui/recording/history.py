@@ -145,16 +145,23 @@ def _add_view(history: RecordedHistory, view: ClusterView) -> None:
     history.view = view
 
 
+def joined_periods(impacts: Sequence[Impact]) -> list[Impact]:
+    """Join the alarms that overlap or touch, and return the resulting periods in order."""
+    periods: list[Impact] = []
+    for impact in sorted(impacts, key=lambda each: each.began):
+        if not periods or 0 < periods[-1].ended < impact.began:
+            periods.append(replace(impact))
+        elif periods[-1].ended:
+            periods[-1].ended = impact.ended and max(impact.ended, periods[-1].ended)
+    return periods
+
+
 def notable_impacts(impacts: Sequence[Impact]) -> list[Impact]:
     """Omit the brief alarms that only show the news of a failure spreading: a disagreement, and a
     state that a node passes through. `impacts` is sorted by start.
     """
-    disagreements: list[Impact] = []  # One period can have many alarms, as nodes change sides.
-    for impact in (each for each in impacts if each.code == "views-differ"):
-        if not disagreements or 0 < disagreements[-1].ended < impact.began:
-            disagreements.append(replace(impact))
-        elif disagreements[-1].ended:
-            disagreements[-1].ended = impact.ended and max(impact.ended, disagreements[-1].ended)
+    # One period can have many alarms, as nodes change sides.
+    disagreements = joined_periods([each for each in impacts if each.code == "views-differ"])
     brief = [each for each in disagreements if _is_brief(each)]
     absences = {(n, i.began) for i in impacts if i.code == "member-away" for n in i.nodes}
 

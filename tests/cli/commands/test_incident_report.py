@@ -142,3 +142,12 @@ def test_impact_is_unknown_without_a_recording() -> None:
     failures = FailureHistory(facts=facts, reporting=[], silent=[], forgotten={})
     lines = incident_report(history_of_running_nodes(failures, facts[-1].at), [])
     assert lines[lines.index("### Impact") + 2].startswith("Unknown")
+
+
+@pytest.mark.wording
+def test_worst_impact_spans_its_repeats_and_lost_data_comes_first() -> None:
+    polls = (None, None, FULL, None, FULL, None)
+    lines = incident_report(read_history(PolledTimeline(*polls)), [])
+    assert "- **Worst impact:** 22:13:22.0 until 22:13:25.0 (2.0 s in 2 periods)" in lines
+    lost = Finding("data-lost", "7 keys are lost")
+    assert "## 7 keys are lost" in incident_report(read_history(PolledTimeline(*polls, lost)), [])

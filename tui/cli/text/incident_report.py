@@ -13,12 +13,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
 from tui.recording.history import (
     Impact,
     RecordedHistory,
+    joined_periods,
     merged_impacts,
     notable_impacts,
     observed_stages,
@@ -84,8 +84,9 @@ def _episodes(history: RecordedHistory) -> list[_Episode]:
 
 
 def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
-    def worst_first(impact: Impact) -> tuple[int, int]:
-        return impact.rank, impact.began - (impact.ended or history.end_us)
+    def worst_first(impact: Impact) -> tuple[bool, int, int]:
+        is_temporary = impact.code != "data-lost"
+        return is_temporary, impact.rank, impact.began - (impact.ended or history.end_us)
 
     impacts = sorted(merged_impacts(episode.impacts), key=worst_first)
     title = impacts[0].impact if impacts else headline(episode.failures[0], history.end_us)
@@ -97,13 +98,17 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     yield f"- **Start:** {_date_and_time(episode.began)}{' or earlier' if began_earlier else ''}"
     yield f"- **End:** {'still open' if is_open else _date_and_time(episode.ended)}"
     yield f"- **Duration:** {'at least ' if is_open or began_earlier else ''}{length}"
-    worst = [_with_adjacent_alarms(each, impacts, history.end_us) for each in impacts[:1]]
-    for impact in worst:
-        _, start, end, length = _impact_row(impact, history.end_us)
-        period = f"{start} until {end}" if impact.ended else f"since {start}"
+    worst = joined_periods([each for each in impacts if each.code == impacts[0].code])
+    if worst:
+        _, start, end, length = _impact_row(worst, history.end_us)
+        period = f"{start} until {end}" if worst[-1].ended else f"since {start}"
         yield f"- **Worst impact:** {period} ({length})"
 
-    shown = sorted(impacts[:ROWS_MAX], key=lambda each: each.began) + impacts[ROWS_MAX:]
+    alike: dict[str, list[Impact]] = {}
+    for impact in impacts:
+        alike.setdefault(impact.impact, []).append(impact)
+    groups = [joined_periods(each) for each in alike.values()]
+    shown = sorted(groups[:ROWS_MAX], key=lambda each: each[0].began) + groups[ROWS_MAX:]
     rows = [_impact_row(each, history.end_us) for each in shown]
     if history.has_alarms:
         yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
@@ -126,26 +131,17 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     yield from _table("Timeline", ("Time", "Event"), timeline, ROWS_MAX)
 
 
-def _with_adjacent_alarms(impact: Impact, impacts: Sequence[Impact], end_us: int) -> Impact:
-    """Extend an alarm over those with the same code that directly precede or follow it."""
-    whole = replace(impact)
-    same = sorted((each for each in impacts if each.code == impact.code), key=lambda i: i.began)
-    for each in same:
-        if whole.ended and each.began <= whole.ended <= (each.ended or end_us):
-            whole.ended = each.ended
-    for each in reversed(same):
-        if each.began < whole.began <= (each.ended or end_us):
-            whole.began, whole.began_earlier = each.began, each.began_earlier
-    return whole
-
-
-def _impact_row(impact: Impact, end_us: int) -> Row:
-    start, length = _time(impact.began), duration((impact.ended or end_us) - impact.began)
-    if impact.began_earlier:
+def _impact_row(periods: Sequence[Impact], end_us: int) -> Row:
+    first, last = periods[0], periods[-1]
+    start = _time(first.began)
+    length = duration(sum((each.ended or end_us) - each.began for each in periods))
+    if first.began_earlier:
         start += " or earlier"
-    if impact.began_earlier or not impact.ended:
+    if first.began_earlier or not last.ended:
         length = f"at least {length}"
-    return impact.impact, start, _time(impact.ended) if impact.ended else "still open", length
+    if len(periods) > 1:
+        length += f" in {len(periods)} periods"
+    return first.impact, start, _time(last.ended) if last.ended else "still open", length
 
 
 def _failure_text(incident: Incident) -> str:
@@ -163,14 +159,28 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
         for stage in observed_stages(history, incident):
             title = titles.get(stage.name) or TERMS[stage.name].title
             result = format_stage_item_count(stage) or "done"
+            if stage.name == "one view" and engine_info(history.view) is not None:
+                result = "the member lists agree"  # The impact shows whether data was outdated.
             if stage.open or stage.overtaken:
                 result = "running" if stage.open else "cut short"
             yield nodes, title, *_stage_times(history, stage.began, stage.ended), result
     for recovery in history.recoveries.values():
-        if episode.began - GAP_US <= recovery.began <= episode.ended:
-            for each in recovery.stages:
-                times = _stage_times(history, each.started_at, each.ended_at)
-                yield recovery.subject, each.label, *times, each.state
+        later = (at for name, at in history.recoveries if name == recovery.subject)
+        replaced_at = min((at for at in later if at > recovery.began), default=0)
+        for each in recovery.stages:
+            if (
+                episode.began - GAP_US
+                <= (each.started_at or recovery.began)
+                <= episode.ended + GAP_US
+            ):
+                times = _stage_times(history, each.started_at, each.ended_at or replaced_at)
+                is_cut_short = replaced_at and each.state != "done"
+                yield (
+                    recovery.subject,
+                    each.label,
+                    *times,
+                    "cut short" if is_cut_short else each.state,
+                )
 
 
 def _stage_times(history: RecordedHistory, began: int, ended: int) -> tuple[str, str]:
@@ -191,10 +201,10 @@ def _timeline_rows(history: RecordedHistory, episode: _Episode, worst: list[Impa
             failures = sum(each.began <= event.at for each in episode.failures)
             first_reports.setdefault((event.kind, event.subject or event.text, failures), event)
     entries: list[tuple[int, str]] = []
-    for impact in worst:
-        entries.append((impact.began, "The worst impact was first seen"))
-        if impact.ended:
-            entries.append((impact.ended, "The worst impact ended"))
+    if worst:
+        entries.append((worst[0].began, "The worst impact was first seen"))
+        if worst[-1].ended:
+            entries.append((worst[-1].ended, "The worst impact ended"))
     repeats = dict.fromkeys(entries, 0)
     kinds = Counter[str]()
     for event in first_reports.values():
