@@ -16,6 +16,10 @@ if TYPE_CHECKING:
     from concurrent.futures import Future
 
 
+class RouteBlockedError(OSError):
+    """A failure of the route itself, which says nothing about the node behind it."""
+
+
 class Route(Protocol):
     """A way to reach the hosts of a cluster. Any thread can use it."""
 

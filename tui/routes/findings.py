@@ -82,6 +82,7 @@ def suggest_tunnel_options(addresses: Sequence[str]) -> str:
 def suggest_route_finding(addresses: Sequence[str]) -> Finding:
     """Return a notice with the options that would help to reach the announced addresses."""
     text = f"To read every member, {suggest_tunnel_options(addresses)}"
+    text += ". A host that has just failed looks the same until its peers notice"
     short = "To read every member, add --via or --map"
     return Finding("route-needed", text, alarm=False, short=short)
 

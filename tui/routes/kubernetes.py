@@ -61,6 +61,8 @@ class _PortForward:
 class KubernetesTunnel(Tunnel):
     """A route to the pods that a label selector matches."""
 
+    checks_itself = True
+
     def __init__(self, selection: PodSelection, address_map: AddressMap) -> None:
         super().__init__(
             address_map, f"the connection to Kubernetes namespace {selection.namespace}"
@@ -178,7 +180,10 @@ class KubernetesTunnel(Tunnel):
             self._starting.setdefault(forward, monotonic())
             await forward.decided.wait()
         if forward.port is None:
-            raise OSError(*(forward.error or RouteError("the forward has ended")).args)
+            error = forward.error or RouteError("the forward has ended")
+            raise (
+                RouteError(error.detail) if isinstance(error, RouteError) else OSError(*error.args)
+            )
         return await super()._dial(HostPort("127.0.0.1", forward.port))
 
     async def _supervise_forward(self, forward: _PortForward, pod: Pod, target: HostPort) -> None:

@@ -22,6 +22,7 @@ from time import monotonic
 from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.client.connections import open_direct_socket
+from cluster.client.routing import RouteBlockedError
 from cluster.runtime.tasks import TaskSet
 from tui.routes.logins import LoginSchedule
 from tui.routes.options import AddressMap, HostPort
@@ -40,7 +41,7 @@ CANCEL_AGAIN_S: Final = 2.5
 """Seconds after which a task is cancelled again, because `wait_for` can swallow a cancellation."""
 
 
-class RouteError(OSError):
+class RouteError(RouteBlockedError):
     """An error of the route itself, which says nothing about the nodes."""
 
     def __init__(self, detail: str, *, retryable: bool = True) -> None:
@@ -60,6 +61,9 @@ class TunnelWarning(NamedTuple):
 
 class Tunnel:
     """A route that maps addresses and then connects directly. Subclasses connect in other ways."""
+
+    checks_itself = False
+    """Whether the route checks itself periodically, so that silent nodes need no further check."""
 
     def __init__(self, address_map: AddressMap, name: str = "the route") -> None:
         self.name = name
@@ -163,6 +167,13 @@ class Tunnel:
                 closed = f"{target}, to which {announced} is mapped, refuses connections"
                 self._record_warning(
                     target, f"{closed}, so either the node is down or the port is closed"
+                )
+            raise
+        except OSError:
+            if local and target not in self.doubts:
+                unreachable = f"{target}, to which {announced} is mapped, is unreachable"
+                self._record_warning(
+                    target, f"{unreachable}, so either its host is down or the mapping is wrong"
                 )
             raise
         self.doubts.pop(target, None)

@@ -91,7 +91,8 @@ class TunnelledAdapter:
             if (is_disturbed or is_too_early) and monotonic() < deadline:
                 await asyncio.sleep(EVERY_S)
                 continue
-            if has_new_failures or (not earlier and monotonic() - self._confirmed_at > SILENCE_S):
+            is_silent = not earlier and monotonic() - self._confirmed_at > SILENCE_S
+            if has_new_failures or (is_silent and not tunnel.checks_itself):
                 await asyncio.wrap_future(tunnel.check_health())
                 self._confirmed_at = monotonic()
             elif earlier:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ssl
 from typing import Final, Literal
 
+from cluster.client.routing import RouteBlockedError
 from cluster.input_limits import InputLimitError
 from cluster.values.members import Address
 from tui.engines.errors import (
@@ -27,7 +28,7 @@ RedisErrorCode = Literal[
     "tls-file-missing", "certificate", "tls-handshake", "no-response", "closed", "loading",
     "not-redis", "connect-failed", "other", "sentinel", "replication-master", "replication-replica",
     "cluster-command-rejected", "client-certificate-required", "client-certificate-rejected",
-    "closed-in-handshake",
+    "closed-in-handshake", "route-blocked",
 ]  # fmt: skip
 """The diagnosis of a failed poll, which is more specific than its kind."""
 
@@ -217,9 +218,7 @@ def classify_error(
         hint = "" if has_responded else causes
         return RedisError(f"{address} closed the connection", "closed", "closed", hint)
     if isinstance(error, OSError | UnicodeError):
-        kind = classify_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"
-        summary = f"{NO_SERVER} {address} ({describe_os_error(error)})"
-        return RedisError(summary, kind, "connect-failed")
+        return _classify_connect_error(address, error)
     if isinstance(error, ErrorReply):
         summary = f"{address} rejected the request ({str(error)[:120]})"
         return RedisError(summary, "other", "other")
@@ -227,6 +226,14 @@ def classify_error(
         summary = f"{address} responded, but not with the Redis protocol"
         return RedisError(summary, "wrong-protocol", "not-redis")
     return RedisError(f"{NO_SERVER} {address} ({str(error)[:120]})", "other", "connect-failed")
+
+
+def _classify_connect_error(address: Address, error: OSError | UnicodeError) -> RedisError:
+    if isinstance(error, RouteBlockedError):
+        summary = f"the route doesn't reach {address} ({error.strerror})"
+        return RedisError(summary, "unreachable", "route-blocked")
+    kind = classify_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"
+    return RedisError(f"{NO_SERVER} {address} ({describe_os_error(error)})", kind, "connect-failed")
 
 
 def _classify_tls_error(address: Address, error: ssl.SSLError) -> RedisError:

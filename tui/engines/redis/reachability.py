@@ -22,7 +22,7 @@ from tui.engines.poller import Endpoint
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.failures import OUTAGES, RedisError
 from tui.engines.redis.health.advice import rejected_queries_finding
-from tui.engines.redis.replies import NodeEntry, int_or_zero
+from tui.engines.redis.replies import NodeEntry, acknowledged_offset, int_or_zero
 from tui.engines.redis.slots import Outage
 from tui.view.format import joined, with_verb
 
@@ -62,7 +62,7 @@ def outage_of(endpoint: RedisEndpoint) -> Outage | None:
         return "refused"
     if error.subcode == "closed-in-handshake":
         return "drops"
-    if not endpoint.connected:
+    if not endpoint.connected or error.subcode == "route-blocked":
         return None
     return OUTAGES.get(error.subcode, "lost" if endpoint.reply else None)
 
@@ -113,12 +113,19 @@ class ReachabilityChecker:
             # One late reply doesn't prove that a node hangs, because either host might be busy.
             pending |= outage_of(endpoint) == "hung"
             is_reached = outage_of(endpoint) == "drops" and not is_translated
+            if error.subcode == "route-blocked":
+                errors[name] = error
+                continue
             if endpoint.listed or endpoint.connected or is_reached:
                 continue
             failed_at, heard_at = self._first_failures.get(endpoint, (now_s, 0))
             heard_at = line.last_pong_us if now_s - failed_at < LATE_S else heard_at
             self._first_failures[endpoint] = failed_at, heard_at
             is_running, is_refused = line.last_pong_us > heard_at, error.kind == "refused"
+            if not connects_without_remapping():
+                # A master notices at once that the process of its replica has exited.
+                masters = (server for server in servers if server.id == line.master)
+                is_running |= any(acknowledged_offset(m.info, line) is not None for m in masters)
             is_closed = is_refused and _refuses_other_clients(line, servers)
             if is_closed and is_running:
                 wrong_address[name] = line.id

@@ -12,7 +12,13 @@ from msgspec.structs import replace
 
 from cluster.values.evidence import Replica
 from tui.engines.redis.health.replicas import is_syncing
-from tui.engines.redis.replies import InfoFields, int_or_zero, keyspace_lines
+from tui.engines.redis.replies import (
+    InfoFields,
+    NodeEntry,
+    acknowledged_offset,
+    int_or_zero,
+    keyspace_lines,
+)
 from tui.engines.redis.slots import NodeReplies, PollResult, slots_text
 from tui.engines.replication import MEASURING, WINDOW_TEXT, DivergenceTracker, LagTracker, Reading
 
@@ -35,6 +41,7 @@ class OffsetTracker:
 
     def __init__(self) -> None:
         self._links: dict[str, _Link] = {}
+        self._unread: dict[str, LagTracker] = {}
         self.replicas: dict[str, Replica] = {}
         """The state of each running replica of a master with slots, by ID."""
         self.undecided: set[str] = set()
@@ -42,6 +49,7 @@ class OffsetTracker:
 
     def update(self, poll: PollResult) -> None:
         previous, self._links = self._links, {}
+        previous_unread, self._unread = self._unread, {}
         self.replicas, self.undecided = {}, set()
         for id_, line in poll.lines.items():
             slots = poll.slots.owned_by(line.master)
@@ -56,6 +64,8 @@ class OffsetTracker:
                 replica = replace(replica, reason="its offset can't be compared with its master's")
                 if id_ in previous:  # One of the replies might only be late.
                     self._links[id_] = previous[id_]
+                if own is None and master is not None:
+                    self._track_unread(line, master, previous_unread.get(id_), poll.at)
             else:
                 stream = master.id, master.info.get("master_replid", "")
                 link = previous.get(id_)
@@ -67,7 +77,21 @@ class OffsetTracker:
                 replica = _with_state(replica, self._links[id_], poll.name_of(line.master))
                 if replica.state == "unknown" and master is not None:
                     self.undecided |= {id_, master.id}
+            if id_ in self._unread and self._unread[id_].state == "behind":
+                replica = _as_behind(replica, poll.name_of(line.master))
             self.replicas[id_] = replica
+
+    def _track_unread(
+        self, line: NodeEntry, master: NodeReplies, lag: LagTracker | None, now: int
+    ) -> None:
+        """Measure the lag of a replica that wasn't read, from the reports of its master."""
+        offset = acknowledged_offset(master.info, line)
+        if offset is None:
+            return
+        lag = self._unread[line.id] = lag or LagTracker()
+        sent = Reading(master.info_at or now, int_or_zero(master.info.get(_SENT, "")))
+        if lag.update(sent, Reading(sent.at, offset)) == "unknown":
+            self.undecided.add(master.id)
 
 
 def _are_comparable(master: InfoFields, replica: InfoFields) -> bool:
@@ -104,14 +128,18 @@ def _key_count(info: InfoFields) -> int:
     return sum(map(int_or_zero, counts))
 
 
+def _as_behind(replica: Replica, master: str) -> Replica:
+    return replace(
+        replica,
+        state="behind",
+        reason=f"it is more than {WINDOW_TEXT} behind {master}, so a failover can lose writes",
+        next_step=f"keep {master} running, and check the network and the load of {replica.node}",
+    )
+
+
 def _with_state(replica: Replica, link: _Link, master: str) -> Replica:
     if link.lag.state == "behind":
-        return replace(
-            replica,
-            state="behind",
-            reason=f"it is more than {WINDOW_TEXT} behind {master}, so a failover can lose writes",
-            next_step=f"keep {master} running, and check the network and the load of {replica.node}",
-        )
+        return _as_behind(replica, master)
     if link.content.state == "diverged":
         return replace(
             replica,

@@ -10,6 +10,7 @@ from tests.tui.engines.redis.recorded import Recorded
 from tests.tui.engines.redis.scenarios import outages
 from tui.cli.text.status import status_text
 from tui.engines.redis import client
+from tui.routes.tunnel import RouteError
 from tui.status.health.verdict import brief_verdict
 
 
@@ -139,3 +140,22 @@ async def test_replica_that_tries_an_old_address_gets_a_step(monkeypatch, master
     cluster.answers["127.0.0.1:7805"].info["master_host"] = master_host
     step = (await cluster.look(5)).reasons[0].next_step
     assert ("CLUSTER REPLICATE" in step) == (master_host != "127.0.0.1")
+
+
+async def test_blocked_route_is_not_an_outage(monkeypatch) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    await cluster.look()
+    del cluster.answers["127.0.0.1:7802"]
+    cluster.failing = {7802: RouteError("forbidden")}
+    result = await cluster.look(8)
+    assert ([reason.subcode for reason in result.reasons], result.verified) == ([], False)
+
+
+@pytest.mark.parametrize(("offset", "alarms"), [(900, []), (5, ["replica-behind"])])
+async def test_master_shows_the_lag_of_an_unreachable_replica(monkeypatch, offset, alarms) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    del cluster.answers["127.0.0.1:7804"]
+    cluster.failing = {7804: RouteError("forbidden")}
+    entry = f"ip=127.0.0.1,port=7804,state=online,offset={offset},lag=0"
+    cluster.answers["127.0.0.1:7801"].info.update(master_repl_offset="900", slave0=entry)
+    assert [reason.subcode for reason in (await cluster.look(8)).reasons] == alarms
