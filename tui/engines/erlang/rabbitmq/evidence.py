@@ -19,6 +19,9 @@ _DISPOSABLE: Final = Caveat(
     "Clients are assumed to recreate their exclusive queues and transient auto-delete queues, and "
     "replicas at the same position are assumed to have the same messages",
 )
+_CAPACITY: Final = (
+    "The remaining brokers and their links are assumed to be fast enough for the load"
+)
 _IN_MEMORY: Final = "A transient queue and its messages are deleted when its broker stops"
 
 
@@ -57,11 +60,12 @@ def build_health_evidence(cluster: BrokerCluster, positions: PositionTracker) ->
         subject = f"{'' if key.kind == 'data' else 'the '}{format_replica_sets(sets)}"
         copies = tuple(replace(each, subject=subject) for each in key.replicas)
         requirements.append(replace(key, subject=subject, replicas=copies))
+    members = tuple(sorted(cluster.members))
     return Evidence(
-        tuple(sorted(cluster.members)),
+        members,
         (*requirements, *dict.fromkeys(_broker_requirements(cluster))),
         "publishers and consumers",
-        caveats=(_DISPOSABLE,),
+        caveats=(_DISPOSABLE, Caveat("assumption", _CAPACITY, members)),
     )
 
 

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.values.evidence import Replica, ReplicaCondition, ReplicaRole
 from cluster.values.members import NodeId
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster, QueueAvailability
-from tui.engines.erlang.rabbitmq.state import LogPosition
+from tui.engines.erlang.rabbitmq.state import LogPosition, ReplicaSet
 from tui.engines.replication import MEASURING, LagTracker, Reading
 
 TICK_ALLOWANCE_US: Final = 3_000_000
@@ -54,6 +54,9 @@ class PositionTracker:
                 role = "non-voter"
             if impairment in ("recovering", "joining") or name in replicas.unsynchronized:
                 yield Replica(name, role, "behind", reason="it is catching up", is_recovering=True)
+            elif _has_hung_log_writer(cluster, name, replicas):
+                reason = "its write-ahead log is stalled, so it can't confirm new messages"
+                yield Replica(name, role, "behind", reason=reason, next_step="check its disk")
             elif tracker := self._trackers.get((replicas.raft_name, name)):
                 step = f"check the disk and the network of {name}" * (tracker.state == "behind")
                 reason = _REASONS[tracker.state]
@@ -62,6 +65,17 @@ class PositionTracker:
                 yield Replica(name, role, "unknown", reason="its position in the log is unknown")
             elif name in queue.usable:
                 yield Replica(name, role, "current")
+
+
+def _has_hung_log_writer(cluster: BrokerCluster, name: NodeId, replicas: ReplicaSet) -> bool:
+    """Return whether the process that writes a Raft replica's log has stopped working.
+
+    Before RabbitMQ 3.13, a position includes the entries that are only in memory.
+    """
+    if not replicas.needs_majority or replicas.kind == "stream" or name not in cluster.nodes:
+        return False
+    writer = "ra_log_wal" if replicas.name else "ra_coordination_log_wal"
+    return any(row.name == writer and row.consumed_nothing for row in cluster.nodes[name].processes)
 
 
 def _positions(cluster: BrokerCluster, queue: QueueAvailability) -> dict[NodeId, LogPosition]:

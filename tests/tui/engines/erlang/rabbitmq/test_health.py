@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from tests.tui.engines.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3, NAMES
 from tests.tui.engines.erlang.rabbitmq.recorded import (
@@ -342,3 +343,11 @@ async def test_lock_holder_is_not_blamed_while_a_broker_has_a_problem(state, is_
     lock = GlobalLock("global", "<0.9.0>", MQ1, is_registry_lock=True, held_s=3.0)
     answers[MQ1] = answers[MQ1]._replace(global_locks=(lock,))
     assert (("global-lock-held", MQ1) in summary(answers)) == is_reported
+
+
+@pytest.mark.parametrize(("process", "behind"), [("ra_log_wal", [MQ3]), ("rabbit_event", [])])
+async def test_replica_with_a_hung_log_writer_is_behind(process, behind):
+    answers = await replay("healthy")
+    hung = replace(SLOW_SERVER, name=process, consumed_nothing=True)
+    answers[MQ3] = answers[MQ3]._replace(processes=(hung,))
+    assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == behind
