@@ -51,6 +51,8 @@ class Replica(Struct, frozen=True, array_like=True):
     """Whether the replica is behind for an ordinary reason, such as its first sync. It then raises
     no alarm, but doesn't count either.
     """
+    is_suspect: bool = False
+    """Whether the state is unknown, but the readings suggest that the replica is behind."""
 
 
 class Caveat(Struct, frozen=True, array_like=True):

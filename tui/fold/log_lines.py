@@ -451,12 +451,14 @@ def _master_role_name(draft: ViewDraft) -> str:
 
 
 def describe_term_began(payload: TermBegan, _: Fact, draft: ViewDraft) -> Phrase:
-    return Phrase(f"became {_master_role_name(draft)} in term {payload.term}", "good")
+    term = f"{traits_of(draft.nodes).term_name} {payload.term}"
+    return Phrase(f"became {_master_role_name(draft)} in {term}", "good")
 
 
 def describe_term_ended(payload: TermEnded, _: Fact, draft: ViewDraft) -> Phrase:
     role = _master_role_name(draft)
-    return Phrase(f"stepped down as {role} of term {payload.term}: {payload.why}", "warn")
+    term = f"{traits_of(draft.nodes).term_name} {payload.term}"
+    return Phrase(f"stepped down as {role} of {term}: {payload.why}", "warn")
 
 
 def describe_master_chosen(payload: MasterChosen, fact: Fact, draft: ViewDraft) -> Phrase:

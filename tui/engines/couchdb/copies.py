@@ -129,7 +129,11 @@ class ReplicaTracker:
         self._goals: dict[Shard, dict[NodeId, _ReplicationPosition]] = {}
         """The goals of each shard. The shard that was read longest ago comes first."""
         self._first_sequences: dict[tuple[Shard, NodeId], int] = {}
-        """The first `update_seq` of each copy that hasn't yet shown that it receives writes."""
+        """The first `update_seq` of each copy that hasn't yet shown that it keeps up."""
+        self._first_checkpoints: dict[tuple[Shard, NodeId], int] = {}
+        """The sum of the checkpoints of each of those copies, when they were first read."""
+        self._syncing_nodes: set[NodeId] = set()
+        """The nodes on which such a sum has grown."""
         self._lags: dict[Shard, list[ReplicaLag]] = {}
         self._in_sync: dict[Shard, int] = {}
         """The `_hash_update_sequences` of each shard whose counts and checkpoints matched when it was read."""
@@ -157,14 +161,16 @@ class ReplicaTracker:
 
     @property
     def undecided_nodes(self) -> set[NodeId]:
-        """The nodes with a copy that trailed in the first round, and hasn't moved or failed since."""
+        """The nodes with a copy that trailed in the first round, and hasn't kept up or failed since."""
         return {
             node
             for shard, goals in self._goals.items()
             for node, goal in goals.items()
-            if goal.since == self._first_round_at
-            and shard not in self._lags
-            and ((shard, node) in self._first_sequences or node in self.verifications)
+            if shard not in self._lags
+            and (
+                (shard, node) in self._first_sequences
+                or (goal.since == self._first_round_at and node in self.verifications)
+            )
         }
 
     def start_catch_up_check(self, node: NodeId, maps: ShardMaps, now: TimeUs) -> None:
@@ -212,13 +218,12 @@ class ReplicaTracker:
 
     def most_uneven_shards(self, readings: Mapping[Shard, ReplicaStates]) -> list[Shard]:
         """Return the shards of the first round that are the most likely to lack updates, which
-        leave the document counts equal.
+        the document counts don't show.
         """
         spreads: dict[Shard, int] = {}
         for shard, copies in readings.items():
             sequences = {copy.update_seq for copy in copies.values()}
-            has_equal_counts = len({copy.documents for copy in copies.values()}) == 1
-            if not self.rounds and has_equal_counts and len(sequences) > 1:
+            if not self.rounds and len(sequences) > 1:
                 spreads[shard] = max(sequences) - min(sequences)
         return sorted(spreads, key=spreads.__getitem__)[-UNEVEN_RANGES:]
 
@@ -264,13 +269,14 @@ class ReplicaTracker:
         lags: list[ReplicaLag] = []
         for node, copy in copies.items():
             goal, missing = previous.get(node, current), most - copy.documents
-            self._track_first_progress(shard, node, copy, goal.documents)
+            self._track_first_progress(shard, node, copies, goal.documents)
             was_behind = any(lag.node == node for lag in old_lags)
             if was_behind and not is_complete and copy.documents < goal.documents:
                 # The copy with the missing documents can't be read, but they are still missing.
                 goals[node] = goal
                 lags.append(ReplicaLag(shard, node, max(missing, goal.documents - copy.documents)))
             elif _has_caught_up(copy, current, current):
+                self._first_sequences.pop((shard, node), None)
                 self._mark_replica_verified(shard, node, current)
             elif _has_caught_up(copy, goal, current):
                 goals[node] = current
@@ -298,14 +304,29 @@ class ReplicaTracker:
             self._in_sync[shard] = _hash_update_sequences(copies)
 
     def _track_first_progress(
-        self, shard: Shard, node: NodeId, copy: ReplicaState, documents: int
+        self, shard: Shard, node: NodeId, copies: ReplicaStates, documents: int
     ) -> None:
-        """Record whether a copy has received writes since the first round, and has `documents`."""
+        """Record whether a copy has kept up since the first round, and has `documents`.
+
+        New writes reach a copy even if it lacks older ones. A copy that trails the other copies
+        therefore also needs evidence that internal replication to its node works.
+        """
+        copy, key = copies[node], (shard, node)
         if not self.rounds:
-            self._first_sequences[shard, node] = copy.update_seq
-        has_moved = copy.update_seq > self._first_sequences.get((shard, node), 0)
-        if has_moved and copy.documents >= documents:
-            self._first_sequences.pop((shard, node), None)
+            self._first_sequences[key] = copy.update_seq
+        if key not in self._first_sequences:
+            return
+        if copy.last_change:
+            received = sum(copy.received.values())
+            if received > self._first_checkpoints.setdefault(key, received):
+                self._syncing_nodes.add(node)
+        is_level = all(
+            copy.documents >= other.documents and copy.update_seq >= other.update_seq
+            for other in copies.values()
+        )
+        has_moved = copy.update_seq > self._first_sequences[key]
+        if has_moved and copy.documents >= documents and (is_level or node in self._syncing_nodes):
+            del self._first_sequences[key]
 
     def _mark_replica_verified(
         self, shard: Shard, node: NodeId, reached: _ReplicationPosition

@@ -18,11 +18,11 @@ from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import subranges_by_range, to_ring_layout
 from tui.engines.grouping import group_pairs, sort_nodes
-from tui.engines.replication import MEASURING
 
 KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
 _ACTIVE_JOBS: Final = ("new", "running")
 _JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
+_UNCONFIRMED: Final = "internal replication hasn't confirmed the latest changes; `status --watch` decides within a minute"
 _EQUAL_DOCUMENTS: Final = Caveat(
     "assumption",
     "Copies with the same number of documents are assumed to be equal, unless their checkpoints "
@@ -106,7 +106,7 @@ def _node_replica(
     if name not in state.replies:
         return Replica(name, "peer", "unknown", reason="its copies can't be read")
     if name in undecided:
-        return Replica(name, "peer", "unknown", reason=MEASURING)
+        return Replica(name, "peer", "unknown", reason=_UNCONFIRMED, is_suspect=True)
     return Replica(name, "peer", "current")
 
 

@@ -269,9 +269,12 @@ def _check_lagging_replicas(
     is_stuck |= any(node in nodes for copies in faults.values() for node in copies)
     predicate = ("is behind", "are behind") if is_stuck else ("is catching up", "are catching up")
     cause = with_verb(nodes, *predicate)
+    missing = f"{counted(documents, 'document')} missing"
+    if (lacking := sort_nodes(each.node for each in stale if each.documents)) != nodes:
+        missing += f" on {joined(lacking)}"
     finding = Finding(
         "copies-missing", "Queries can return stale results",
-        f"{cause}, with {counted(documents, 'document')} missing" if documents else cause, nodes,
+        f"{cause}, with {missing}" if documents else cause, nodes,
         short_cause=cause, subcode="copies-behind" if is_stuck else "catching-up", rings=rings,
     )  # fmt: skip
     yield CandidateFinding(finding)

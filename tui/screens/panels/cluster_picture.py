@@ -61,6 +61,7 @@ from tui.status.state.placement import (
     partitions_by_node,
     recent_ring_change,
 )
+from tui.status.state.requirements import outdated_nodes
 from tui.status.state.sides import links_cut_both_ways, links_cut_one_way
 from tui.status.state.system import engine_info
 from tui.view.format import (
@@ -486,6 +487,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:
         return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
+    elif outdated := outdated_nodes(scene.view):
+        return [f"{glyphs.suspect} {len(outdated)} outdated"], "warn"
     elif assessment.has_lost_data or assessment.has_faulty_links:
         return ["all replicas up", "all up"], "muted"
     else:

@@ -30,6 +30,7 @@ from tui.status.health.statements import (
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import assess
 from tui.status.state.losses import write_audit_ran_before_recovery
+from tui.status.state.requirements import outdated_nodes
 from tui.status.state.system import (
     FIRST_POLLS_US,
     dead_node_label,
@@ -297,7 +298,10 @@ def undetected_failure_text(view: ClusterView) -> str:
 
     The wording depends on whether the system has a suspect state.
     """
-    return NOT_NOTICED if has_suspect_state(view) else "no peer has noticed yet"
+    if not has_suspect_state(view):
+        return "no peer has noticed yet"
+    # Serf only logs a suspicion, so one that began before the first poll is invisible.
+    return "no peer reports it yet" if engine_info(view) else NOT_NOTICED
 
 
 def _suspected_node_findings(
@@ -521,6 +525,7 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     is_diverged = any(
         incident.began <= since <= incident.ended + _AFTERMATH_US for since in starts if since
     )
+    is_diverged |= incident.subject in outdated_nodes(view)
     if not (is_diverged and incident.ended and incident.stage("one view").ended):
         return incident
     last = IncidentStage(

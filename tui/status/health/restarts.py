@@ -76,6 +76,7 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
     blockers = {name for requirement in evidence.requirements for name in requirement.blockers}
     for alarm in assessment.alarms:
         is_local = alarm.code == "writes-refused" and blockers.issuperset(alarm.nodes)
+        is_local |= alarm.code == "links-missing" and stopped.issuperset(alarm.nodes)
         ends_with_stop = is_local and bool(alarm.nodes)
         if rule_for(alarm.code).blocks_prediction and not ends_with_stop:
             reason = uncapitalize(alarm.impact, view.nodes)
@@ -141,6 +142,9 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
         return reason
     if behind := replicas_in_state(assess_health(view, now).evidence, "behind"):
         return f"{with_verb([each.node for each in behind], 'is', 'are')} still catching up."
+    unknown = replicas_in_state(assess_health(view, now).evidence, "unknown")
+    if suspects := [each.node for each in unknown if each.is_suspect]:
+        return f"{joined(suspects)} might be behind."
     membership = member_agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
         awaited = voters_blocking_restart(view, membership)

@@ -69,6 +69,13 @@ def replicas_in_state(evidence: Evidence, state: ReplicaCondition) -> list[Repli
     return list(found.values())
 
 
+def outdated_nodes(view: ClusterView) -> set[NodeId]:
+    """Return the nodes of an external system that have a replica that is behind or diverged."""
+    evidence = view.observed.evidence or Evidence(())
+    outdated = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
+    return {replica.node for replica in outdated}
+
+
 def needed_unknown_replicas(evidence: Evidence, stopped: Collection[NodeId]) -> list[Replica]:
     """Return the replicas that are needed without the `stopped` nodes, but might not be usable."""
     needed: list[Replica] = []

@@ -73,6 +73,7 @@ class Writer:
     def __init__(self, system: DataStore, entries: Sequence[int], *, is_heavy: bool) -> None:
         self.writes: list[Write] = []
         self._system, self._entries, self._is_heavy = system, entries, is_heavy
+        self._is_at_full_rate = is_heavy
         self._label = str(time_ns() // 10**6)
         self._backlog = dict.fromkeys(system.journals, 0)
         self._padding = _PADDING
@@ -134,7 +135,12 @@ class Writer:
 
         writes = self.writes.copy()
         values: dict[str, dict[int, Values]] = {journal: {} for journal in self._system.journals}
-        in_parallel(read, self._system.rig.running())
+        # At the full rate, the journals could grow faster than they are read.
+        self._is_at_full_rate = False
+        try:
+            in_parallel(read, self._system.rig.running())
+        finally:
+            self._is_at_full_rate = self._is_heavy
         return Replicas(writes, values)
 
     def lost(self) -> set[Write]:
@@ -176,5 +182,5 @@ class Writer:
         if self._backlog[journal] > 0:
             self._backlog[journal] -= 1
         else:
-            pause_s = _LOAD_PAUSE_S if self._is_heavy else _PAUSE_S
+            pause_s = _LOAD_PAUSE_S if self._is_at_full_rate else _PAUSE_S
             self._stopped.wait(pause_s * len(self._threads))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, RECORDED, Document, shard_map
 from tui.engines.couchdb.copies import (
     COUNT_GRACE_US,
@@ -58,7 +60,7 @@ def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
         return [lag.documents for lag in tracker.lags]
 
     assert [read(step, 100 * step, 100 * step - 5) for step in (1, 2, 3)] == [[], [], []]
-    assert not tracker.is_first_result_pending
+    assert tracker.is_first_result_pending, "no checkpoint has confirmed the copy"
     assert read(4, 400, 296) == [104]
     # The counts are equal again, because the extra documents were purged.
     assert read(5, 296, 296) == []
@@ -98,3 +100,17 @@ def test_a_copy_that_lacks_updates_is_undecided_until_it_receives_writes() -> No
         assert tracker.most_uneven_shards(readings) == [shard] * (at == 1)
         tracker.record_shard_reads(plan, readings, at)
         assert tracker.undecided_nodes == undecided
+
+
+@pytest.mark.parametrize("missing_documents", [0, 6])
+@pytest.mark.parametrize(("checkpoint_step", "undecided"), [(0, {C2}), (1, set())])
+def test_new_writes_do_not_clear_a_trailing_copy(missing_documents, checkpoint_step, undecided):
+    tracker, shard = ReplicaTracker(), Shard("shop", ".1", "00000000-ffffffff")
+    plan = {shard: dict.fromkeys((C1, C2), (shard.range,))}
+    for second in range(1, 6):
+        total = 100 + 10 * second
+        ahead = ReplicaState("a", total, total + 50, total + 50, {"b": 5})
+        received = {"a": 5 + checkpoint_step * second}
+        trailing = ReplicaState("b", total - missing_documents, total, total, received)
+        tracker.record_shard_reads(plan, {shard: {C1: ahead, C2: trailing}}, second * 10**6)
+    assert tracker.undecided_nodes == undecided

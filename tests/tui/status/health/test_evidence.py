@@ -204,6 +204,7 @@ def with_replica(replica: Replica, **changes: Any) -> Poll:
         (Replica(C, "follower", "behind", is_recovering=True), [], "fails", "safe", True),
         (Replica(C, "follower", "diverged"), ["replica-diverged"], "fails", "unknown", True),
         (Replica(C, "follower", "unknown"), [], "unknown", "unknown", False),
+        (Replica(C, "follower", "unknown", is_suspect=True), [], "unknown", "unknown", True),
     ],
 )
 def test_only_a_current_replica_counts(run, replica, alarms, without_b, without_c, is_awaited):
@@ -298,3 +299,8 @@ def test_two_risks_that_break_a_quorum_are_not_called_serving(state, merges_read
     result = with_replica(Replica(C, "peer", state), nodes=(A, C), merges_reads=merges_reads)
     view = fold(ClusterView(), PollDiffer(1).diff(replace(result, findings=(risk,))))
     assert [(each.code, each.clients_served) for each in view.adapter_findings] == expected
+
+
+def test_stopping_the_node_that_its_peers_cannot_reach_is_safe(run) -> None:
+    result = poll(findings=(Finding("links-missing", "c1 cannot connect to c3", nodes=(C,)),))
+    assert [run(result, "--without", name)[0] for name in (B, C)] == [1, 0]

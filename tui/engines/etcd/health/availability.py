@@ -26,7 +26,9 @@ BANDS_S: Final = (5, 2, 1, SLOW_S)
 
 
 REFUSED_ALL: Final = "All writes and linearizable reads fail"
-CHECK_PEER_URLS: Final = "look for a firewall, a wrong peer URL or a TLS error in the members' logs"
+CHECK_PEER_URLS: Final = (
+    "look for a firewall, a slow link, a wrong peer URL or a TLS error in the members' logs"
+)
 """The next step if running members aren't connected, which doesn't show the cause."""
 
 
@@ -47,6 +49,8 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         finding = Finding(
             "queries-refused", REFUSED_ALL, cause, names, short_cause=short, subcode="no-leader"
         )
+        if stopped := poll.names_of(poll.down - poll.hung - poll.replaced):
+            finding = replace(finding, next_step=f"if this lasts, start {join_with_or(stopped)}")
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
@@ -170,7 +174,7 @@ def check_read_latency(poll: PollResult) -> Iterator[CandidateFinding]:
     lasts = max(lasts for lasts, _ in slowness.values())
     finding = Finding(
         "answers-slow", impact, cause, names, since=poll.at - lasts,
-        next_step="check their load", short_cause=short, subcode="slow-reads",
+        next_step=f"check the load of {joined(names)}", short_cause=short, subcode="slow-reads",
     )  # fmt: skip
     yield CandidateFinding(finding, 0 if lasts >= SLOW_US else NEVER_US)
 

@@ -30,6 +30,8 @@ COMING_US: Final = 5_000_000
 """
 LOST_US: Final = 10_000_000
 """Microseconds for which the verdict mentions facts that the dashboard missed."""
+ERRORS_MAX: Final = 2
+"""Maximum number of similar errors that one alarm quotes."""
 
 
 def check_reports(assessment: Assessment) -> Iterator[Finding]:
@@ -65,7 +67,10 @@ def _no_node_reporting_alarm(view: ClusterView) -> Finding:
     kind, *others = {node.poll_failure for node in failed}
     step = (not others and steps.get(kind)) or "check that the nodes are running and reachable"
     errors = list(dict.fromkeys(node.poll_error for node in failed))
-    return replace(alarm, cause="; ".join(errors), short_cause=errors[0], next_step=step)
+    cause = "; ".join(errors)
+    if len(errors) > ERRORS_MAX and not others:
+        cause = f"{errors[0]}; {len(failed) - 1} other nodes have the same kind of error"
+    return replace(alarm, cause=cause, short_cause=errors[0], next_step=step)
 
 
 def check_missed_facts(assessment: Assessment) -> Iterator[Finding]:
