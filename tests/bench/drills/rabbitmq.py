@@ -288,6 +288,11 @@ class Drill(DataStore):
         """Return the nodes that `status` blames for a problem. For a RabbitMQ-specific problem
         other than a network partition, every listed node counts as blamed.
         """
+        if reason["subcode"] == "rabbitmq-replica-stopped":
+            # A fault elsewhere can stop a stream's replica on a working broker, so ask the broker.
+            streams = "supervisor:which_children(osiris_server_sup)"
+            named = (node for node in self.rig.running() if self.name(node) in reason["nodes"])
+            return [self.name(node) for node in named if self._evaluate(node, streams) != "[]"]
         is_partition = reason["subcode"] in ("rabbitmq-partitioned", "pair-not-connected")
         return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)
 

@@ -34,6 +34,9 @@ SERVER_BACKLOG: Final = 50
 """Queue length that counts as a backlog for an OTP server. A server never skips messages, so their
 senders are waiting.
 """
+LOG_WRITERS: Final = ("ra_log_wal", "ra_coordination_log_wal")
+LOG_WRITER_BACKLOG: Final = 3
+"""Queue length that is measured for a writer of Ra's logs, whose messages are unwritten entries."""
 PROCESS_BACKLOG: Final = 1_000
 """Queue length that counts as a backlog for a process that is not an OTP server and so can skip
 unwanted messages.
@@ -134,11 +137,7 @@ class ProcessReader:
         """Measure how fast the processes with long mailboxes handle messages. Return those
         processes with their rates.
         """
-        backlogged = [
-            p
-            for p, row in rows.items()
-            if row.queue >= (SERVER_BACKLOG if is_otp_server(row) else PROCESS_BACKLOG)
-        ]
+        backlogged = [p for p, row in rows.items() if row.queue >= _backlog_length(row)]
         backlogged = sorted(backlogged, key=lambda pid: -rows[pid].queue)[:WATCHED_MAX]
         self.is_sampling = bool(backlogged)
         samples: list[list[int]] = [[] for _ in backlogged]
@@ -169,6 +168,7 @@ class ProcessReader:
                     queue_not_shrinking=history[-1] >= history[0],
                     queue_grew=longer,
                     consumed_nothing=not taken
+                    and min(history) > 0
                     and (longer or history[-1] >= LONG_QUEUE or is_otp_server(rows[process])),
                     consumed_per_s=taken * 1e6 / elapsed_us if taken >= 0 else -1.0,
                 )
@@ -213,16 +213,22 @@ def _format_process_ref(target: ProcessRef) -> str:
     return f"{target[1]} {display_name(target[0])}"
 
 
+def _backlog_length(row: ProcessRow) -> int:
+    if row.name in LOG_WRITERS:
+        return LOG_WRITER_BACKLOG
+    return SERVER_BACKLOG if is_otp_server(row) else PROCESS_BACKLOG
+
+
 def _has_enough_samples(row: ProcessRow, mailbox_lengths: Sequence[int]) -> bool:
     """Return whether a process's mailbox has been sampled enough.
 
-    Sampling can stop when the process has handled enough messages or has exited. It can also stop
-    if the process is not an OTP server and its queue isn't growing.
+    Sampling can stop when the process has handled enough messages, has emptied its mailbox or has
+    exited. It can also stop if the process is not an OTP server and its queue isn't growing.
     """
     taken = sum(max(0, previous - current) for previous, current in pairwise(mailbox_lengths))
     return (
         taken >= HANDLED_MIN
-        or min(mailbox_lengths) < 0
+        or min(mailbox_lengths) <= 0
         or not (is_otp_server(row) or mailbox_lengths[-1] > mailbox_lengths[0])
     )
 
