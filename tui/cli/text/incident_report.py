@@ -34,6 +34,11 @@ GAP_US: Final = 3_000_000
 ROWS_MAX: Final = 12
 STAGE_ROWS_MAX: Final = 36
 CAUSES_MAX: Final = 5
+_HARM_RANKS: Final = {
+    "data-lost": 0,
+    **dict.fromkeys(("queries-refused", "writes-refused", "data-diverges", "too-few-owners"), 1),
+}
+"""The alarms that rank above mere risks. Lost data comes first, because it outlasts the incident."""
 _UNKNOWN_IMPACT: Final = (
     "Unknown. The nodes don't store their alarms, so this report can't show whether requests "
     "failed or data was at risk."
@@ -84,9 +89,12 @@ def _episodes(history: RecordedHistory) -> list[_Episode]:
 
 
 def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
-    def worst_first(impact: Impact) -> tuple[bool, int, int]:
-        is_temporary = impact.code != "data-lost"
-        return is_temporary, impact.rank, impact.began - (impact.ended or history.end_us)
+    def worst_first(impact: Impact) -> tuple[int, int, int]:
+        return (
+            _HARM_RANKS.get(impact.code, len(_HARM_RANKS)),
+            impact.rank,
+            impact.began - (impact.ended or history.end_us),
+        )
 
     impacts = sorted(merged_impacts(episode.impacts), key=worst_first)
     title = impacts[0].impact if impacts else headline(episode.failures[0], history.end_us)
