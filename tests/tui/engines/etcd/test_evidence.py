@@ -104,3 +104,12 @@ async def test_member_that_has_the_log_counts_for_the_quorum(cluster, field, wit
     seen = cluster.observations[-1]
     assert [reason.subcode for reason in seen.status.reasons] == ["log-behind"]
     assert predict_outage(seen.view, seen.poll.at, ["n1"]).outcome == without_n1
+
+
+@pytest.mark.parametrize(("stopped", "outcome"), [("n2", "unknown"), ("n1", "fails")])
+async def test_member_without_a_link_to_the_leader_can_follow_the_next(cluster, stopped, outcome):
+    part(cluster, AT_N2, AT_N3)
+    cluster.answers[AT_N3][STATUS] = re.sub(r'"leader":"\d+",', "", cluster.answers[AT_N3][STATUS])
+    await cluster.look(7, 1)
+    seen = cluster.observations[-1]
+    assert predict_outage(seen.view, seen.poll.at, [stopped]).outcome == outcome

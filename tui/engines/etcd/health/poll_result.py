@@ -89,11 +89,12 @@ class PollResult(NamedTuple):
         directions = {self.is_connected(one, other), self.is_connected(other, one)}
         return True in directions or (directions == {None} and self.down.isdisjoint({one, other}))
 
-    def critical_voters(self) -> list[MemberId]:
+    def critical_voters(self, rejoining: Collection[MemberId] = ()) -> list[MemberId]:
         """Return the voting members that the cluster can't afford to lose. If any one of them
-        failed, no remaining member could reach a quorum.
+        failed, no remaining member could reach a quorum. The `rejoining` members count, although they
+        have no leader now.
         """
-        available = set(self.voters) - self.down - self.partitioned
+        available = (set(self.voters) - self.down - self.partitioned).union(rejoining)
 
         def elects(rest: set[int]) -> bool:
             reached = (
@@ -112,6 +113,13 @@ class PollResult(NamedTuple):
         `applying_slowly` has the log, so it counts for the quorum, but it can't serve clients.
         """
         usable = set(self.voters) - self.down - self.hung - self.partitioned
+        # A voter that lacks only its link to the leader can follow the next leader.
+        rejoining = [
+            id_
+            for id_ in self.partitioned.intersection(self.voters)
+            if any(self.is_connected(id_, other) for other in usable - {self.leader})
+        ]
+        usable.update(rejoining)
         leader = self.names.get(self.leader, NOBODY)
         nodes = tuple(self.names_of(usable))
         requirements = [
@@ -128,7 +136,7 @@ class PollResult(NamedTuple):
             subject = "writes and linearizable reads"
             requirements.append(Requirement("data", subject, nodes, replicas=tuple(replicas)))
         if len(usable) > self.quorum_size:  # Missing links can still make a voter indispensable.
-            for name in self.names_of(self.critical_voters()):
+            for name in self.names_of(self.critical_voters(rejoining)):
                 subject = f"the quorum, which is connected only through {name}"
                 requirements.append(Requirement("quorum", subject, (name,)))
         started = (id_ for id_, member in self.listed.items() if member.name or not member.learner)
