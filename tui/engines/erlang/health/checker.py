@@ -142,12 +142,12 @@ class ErlangHealthChecker:
             # RabbitMQ knows its members, so any other former peer was a tool such as rabbitmqctl.
             *_check_former_peers({} if brokers else states, epmd_nodes | unreachable.other_cookie),
         )
-        has_slow_peer = bool(stuck) or _has_lagging_broker(self.broker_evidence)
+        may_be_lagging = self.positions.is_measuring or _has_lagging_broker(self.broker_evidence)
         findings, unsettled = self._tracker.update(
             (
                 *erlang_mnesia.find_blocking_locks(others, stuck),
                 # The holder of a lock waits for every connected node, so it can be a mere victim.
-                *find_stuck_locks({} if has_slow_peer else without_victims),
+                *find_stuck_locks({} if stuck or may_be_lagging else without_victims),
                 *(
                     CandidateFinding(finding, 0 if finding.code in IMMEDIATE_CODES else LASTS_US)
                     for finding in candidates
