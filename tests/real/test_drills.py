@@ -23,6 +23,13 @@ ROUNDS = {
     "couchdb": ("maintenance,kill", "full-disk"),
 }
 """The faults to inject in each round, keyed by the name of the system under test."""
+SYSTEMS = [
+    "redis",
+    "etcd",
+    "rabbitmq",
+    "couchdb",
+    pytest.param("cassandra", marks=pytest.mark.sweep),
+]
 
 
 def command(system: str, output: Path, *options: str) -> list[str]:
@@ -33,7 +40,7 @@ def command(system: str, output: Path, *options: str) -> list[str]:
     return [sys.executable, "-m", "tests.bench.drills", system, "--output", str(output), *options]
 
 
-@pytest.mark.parametrize("system", ROUNDS)
+@pytest.mark.parametrize("system", SYSTEMS)
 def test_verdict_matches_the_experience_of_a_real_client(system: str, tmp_path: Path) -> None:
     options = [f"--faults={faults}" for faults in ROUNDS[system]]
     result = subprocess.run(
