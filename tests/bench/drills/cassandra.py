@@ -113,7 +113,7 @@ class Drill(DataStore):
         until(lambda: self._agree(role="cassandra"), "the nodes to meet", 300)
         views = (
             "gossip_info", "internode_inbound", "internode_outbound", "pending_hints", "streaming",
-            "settings",
+            "settings", "thread_pools",
         )  # fmt: skip
         for text in (
             "ALTER KEYSPACE system_auth WITH replication = "
@@ -182,7 +182,11 @@ class Drill(DataStore):
         the hints that it hadn't flushed.
         """
         hints = "SELECT files FROM system_views.pending_hints"
-        return any(self._run(node, hints, role="monitor") for node in self.rig.nodes)
+        sending = (
+            "SELECT active_tasks FROM system_views.thread_pools WHERE name = 'HintsDispatcher'"
+        )
+        rows = (row for n in self.rig.nodes for row in self._run(n, hints, sending, role="monitor"))
+        return any(count for (count,) in rows)
 
     def requests(self, node: int) -> list[Request]:
         """Read and write every token range at QUORUM through a node.

@@ -34,6 +34,7 @@ from tui.engines.cassandra.replies import (
     KNOWN_RELEASES,
     TABLES,
     GossipRow,
+    HintDispatcherRow,
     HintRow,
     InternodeInboundRow,
     InternodeOutboundRow,
@@ -65,7 +66,14 @@ FOLLOW_UP_US: Final = 3_000_000
 """Microseconds after a change at which they are read again, because the tables lag behind gossip."""
 GOSSIP_WAIT_S: Final = 4.0
 """Seconds to wait for `gossip_info` after the node has answered the other queries."""
-OPTIONAL: Final = (SettingRow, InternodeOutboundRow, InternodeInboundRow, HintRow, StreamRow)
+OPTIONAL: Final = (
+    SettingRow,
+    InternodeOutboundRow,
+    InternodeInboundRow,
+    HintRow,
+    HintDispatcherRow,
+    StreamRow,
+)
 
 
 class NodeNames:
@@ -202,12 +210,17 @@ class CassandraClient:
         began_at = clock.now()
         query = self._gossip_query or asyncio.create_task(self._read_table(connection, GossipRow))
         self._gossip_query = query
-        outbound_rows, inbound_rows, hint_rows, stream_rows = await asyncio.gather(
+        outbound_rows, inbound_rows, hint_rows, dispatchers, stream_rows = await asyncio.gather(
             self._read_table(connection, InternodeOutboundRow),
             self._read_table(connection, InternodeInboundRow),
             self._read_table(connection, HintRow),
+            self._read_table(connection, HintDispatcherRow),
             self._read_table(connection, StreamRow),
         )
+        delivers_hints: bool | None = any(row.active_tasks for row in dispatchers)
+        # A role from an earlier release lacks this grant, and must still get a verified result.
+        if self._unread.pop(TABLES[HintDispatcherRow], None):
+            delivers_hints = None
         members = await self._await_gossip(query)
         self._names.record_shared_hosts(members)
         name_of = self._names.name_of
@@ -253,6 +266,7 @@ class CassandraClient:
                 if row.address
             },
             requested_at=began_at,
+            delivers_hints=delivers_hints,
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

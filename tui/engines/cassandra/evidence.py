@@ -30,6 +30,10 @@ _REPAIRED: Final = Caveat(
     "A replica that receives its messages and has no pending hints is assumed to be current, "
     "because only a repair compares data",
 )
+_NO_DELIVERY: Final = Caveat(
+    "assumption",
+    "No node is assumed to be delivering hints, because system_views.thread_pools can't be read",
+)
 _OTHER_ROLES: Final = Caveat(
     "assumption",
     f"Clients are assumed not to use the role {DEFAULT_ROLE}, which always logs in at QUORUM",
@@ -46,6 +50,8 @@ def collect_health_evidence(
     replicas = [_node_replica(state, delivery, name) for name in usable]
     requirements: list[Requirement] = []
     caveats = [_REPAIRED]
+    if any(report.delivers_hints is None for report in state.reports.values()):
+        caveats.append(_NO_DELIVERY)
     for group in state.groups:
         levels = state.levels_to_check(group)
         if levels[0].name == "ONE" and user == DEFAULT_ROLE:
@@ -69,6 +75,10 @@ def _node_replica(state: ClusterState, delivery: DeliveryTracker, name: NodeId) 
         return Replica(name, "peer", "behind", reason=reason, is_recovering=True)
     if delivery.senders(name, "unknown"):
         return Replica(name, "peer", "unknown", reason=MEASURING)
+    for sender, report in state.reports.items():
+        if report.delivers_hints and not report.hints and sender != name:
+            reason = f"{sender} is delivering hints, and doesn't report their target"
+            return Replica(name, "peer", "unknown", reason=reason, is_suspect=True)
     return Replica(name, "peer", "current")
 
 

@@ -109,6 +109,12 @@ class GossipRow(Struct, frozen=True):
         return Address(self.native_address_and_port or "")
 
 
+class HintDispatcherRow(Struct, frozen=True):
+    """The thread pool that delivers hints. `pending_hints` omits a file during its delivery."""
+
+    active_tasks: int
+
+
 class InternodeOutboundRow(Struct, frozen=True):
     address: str
     port: int
@@ -193,10 +199,12 @@ TABLES: Final[dict[type, str]] = {
     InternodeInboundRow: "system_views.internode_inbound",
     HintRow: "system_views.pending_hints",
     StreamRow: "system_views.streaming",
+    HintDispatcherRow: "system_views.thread_pools",
 }
 _CONDITIONS: Final[dict[type[Struct], str]] = {
     VersionRow: " WHERE key = 'local'",
     SystemLocalRow: " WHERE key = 'local'",
+    HintDispatcherRow: " WHERE name = 'HintsDispatcher'",
     SettingRow: " WHERE name IN ('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', "
     "'max_hint_window', 'auth_read_consistency_level')",
 }
@@ -324,6 +332,8 @@ class NodeReport(Struct, frozen=True):
     """The total size of the messages from each peer that the node has processed."""
     requested_at: int = 0
     """Time at which the poll began. It ended at `at`."""
+    delivers_hints: bool | None = False
+    """Whether the node is sending hints to some peer, or None if the role can't read that."""
 
     @property
     def name(self) -> NodeId:

@@ -36,6 +36,7 @@ REGISTER, EVENT, AUTH_RESPONSE, AUTH_SUCCESS = 11, 12, 15, 16
 PASSWORD = "secret"
 GOSSIP = "system_views.gossip_info"
 INBOUND = "system_views.internode_inbound"
+THREAD_POOLS = "system_views.thread_pools"
 """The table that counts expired messages. Recorded test data may omit it if the count is 0."""
 
 
@@ -158,7 +159,8 @@ class Recorded:
             return ERROR, error[0].to_bytes(4) + _string(error[1])
         if table == "login":
             return AUTH_SUCCESS, (-1).to_bytes(4, signed=True)
-        rows = self.nodes[node].get(table, []) if table == INBOUND else self.nodes[node][table]
+        is_optional = table in (INBOUND, THREAD_POOLS)
+        rows = self.nodes[node].get(table, []) if is_optional else self.nodes[node][table]
         if table == GOSSIP:
             rows = [self._gossip_row(node, row) for row in rows]
         return RESULT, result_body([json.dumps(row).encode() for row in rows])

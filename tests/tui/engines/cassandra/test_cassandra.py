@@ -414,7 +414,7 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
     assert {words[words.index(b"FROM") + 1].decode() for words in queries} == {
         "system.local", "system.peers_v2", "system_schema.keyspaces", "system_views.settings",
         "system_views.gossip_info", "system_views.internode_outbound", "system_views.pending_hints",
-        "system_views.streaming", "system_views.internode_inbound",
+        "system_views.streaming", "system_views.internode_inbound", "system_views.thread_pools",
     }  # fmt: skip
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
     # Each node receives one initial query, five queries per poll, and four additional queries at

@@ -7,6 +7,7 @@ import pytest
 
 pytest.importorskip("cassandra")
 
+from tests.tui.engines.cassandra.recorded import THREAD_POOLS
 from tests.tui.engines.cassandra.scenarios import LOCAL, N1, N2, N3, N4, N7, SETTINGS, rows, start
 from tests.tui.engines.scenario import Session
 from tui.engines.cassandra.delivery import DeliveryTracker
@@ -60,3 +61,15 @@ def test_stalled_replica_needs_a_repair_if_its_coordinator_crashes(crashed, afte
     later = SimpleNamespace(reports=[N2], down=[crashed], at=after_s * 1_000_000)
     tracker.track_unwritten_hints(later, DeliveryTracker())
     assert [each.finding.nodes[0] for each in tracker.check_pending_repairs(later)] == repairs
+
+
+@pytest.mark.parametrize("has_grant", [True, False])
+async def test_delivery_of_the_last_hint_file_is_not_healthy(session: Session, has_grant) -> None:
+    cluster = start(session, "healthy")
+    cluster.nodes[N3][THREAD_POOLS] = [{"active_tasks": 1}]
+    if not has_grant:
+        cluster.errors[THREAD_POOLS] = 0x2100, "no permission"
+    await cluster.look()
+    status = session.observations[-1].status
+    assert [check.nodes for check in status.unverified] == ([[N1, N2, N4]] if has_grant else [])
+    assert any(THREAD_POOLS in text for text in status.assumptions) != has_grant
