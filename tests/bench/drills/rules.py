@@ -119,6 +119,10 @@ def judge_verdict(
         claim = system.claim(reason)
         if claim and not (client.failing if claim == "any" else claim in client.failing):
             yield Violation("false-outage", f"{reason['word']}: {reason['text']}")
+        if reason.get("subcode") == "link-broken":
+            lagging = map(system.name, system.rig.with_neighbours(targets(faults, *LAGS)))
+            if not set(lagging).isdisjoint(reason["nodes"]):
+                continue  # Every link to a slow host is faulty, and the finding names both ends.
         if names := working.intersection(system.blamed(reason)):
             yield Violation("wrong-node", f"{', '.join(sorted(names))}: {reason['text']}")
 

@@ -417,9 +417,9 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
         "system_views.streaming", "system_views.internode_inbound", "system_views.thread_pools",
     }  # fmt: skip
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
-    # Each node receives one initial query, five queries per poll, and four additional queries at
+    # Each node receives one initial query, six queries per poll, and four additional queries at
     # each of 0, 3 and 33 seconds.
-    assert len(queries) == 4 * (1 + 5 * 35 + 4 * 3)
+    assert len(queries) == 4 * (1 + 6 * 35 + 4 * 3)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
