@@ -291,11 +291,7 @@ class Round:
             if not self.system.remembers_lag():
                 self._summary["hidden_lag"] = self._writer.read_replicas().behind(monotonic())
                 return
-            report = self._status(self.rig.nodes)
-            # Once the fault has ended, a verdict that names the catch-up needs no alarm.
-            behind = map(self.system.name, self._writer.read_replicas().behind(monotonic()))
-            if report.says_healthy or not report.catching_up.issuperset(behind):
-                self._judge_replicas([report])
+            self._judge_replicas([self._status(self.rig.nodes)])
             raise BeyondRepairError("a replica didn't catch up") from None
 
     def _judge_recovery(self) -> None:

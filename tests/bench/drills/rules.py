@@ -39,14 +39,6 @@ class Report(NamedTuple):
         return self.verdict.startswith("Healthy")
 
     @property
-    def catching_up(self) -> set[str]:
-        """The nodes that a notice reports as behind for an ordinary reason."""
-        notices = self.document.get("notices", ())
-        return {
-            n for each in notices if each["word"] == "replica-recovering" for n in each["nodes"]
-        }
-
-    @property
     def verdict(self) -> str:
         return self.document.get("verdict") or self.errors
 
