@@ -177,6 +177,13 @@ class Drill(DataStore):
         """
         return bool(targets(faults, *LAGS))
 
+    def await_quiet(self) -> None:
+        def are_delivered() -> bool:
+            return not any(any(self.rig.disk(n).glob("hints/*.hints")) for n in self.rig.nodes)
+
+        with suppress(RigError):  # The hints for a replaced node are never delivered.
+            until(are_delivered, "the hints", 60)
+
     def remembers_lag(self) -> bool:
         """Once messages flow again, only hints show the missing writes. A killed coordinator loses
         the hints that it hadn't flushed.

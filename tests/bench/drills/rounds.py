@@ -100,6 +100,7 @@ class Round:
         began = monotonic()
         try:
             try:
+                self.system.await_quiet()
                 self._writer.start()
                 self._inject_and_judge()
             finally:

@@ -175,6 +175,9 @@ class DataStore(System):
     def connect(self, node: int, journal: str, label: str) -> Connection:
         """Open a journal through a node. `label` is the round's start in Unix milliseconds."""
 
+    def await_quiet(self) -> None:
+        """Wait until the servers have finished the background work of the previous round."""
+
     def discard_journals(self) -> None:
         """Delete the journals of earlier rounds, if they would slow down the next round."""
 
