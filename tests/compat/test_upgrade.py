@@ -11,6 +11,7 @@ import tarfile
 from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
+from time import monotonic
 from typing import Any
 
 import pytest
@@ -22,6 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
 NAMES = ("n1", "n2", "n3")
+WRITES_MIN = 100
 MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
 
 
@@ -85,6 +87,13 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
+    listing = await asyncio.to_thread(masterless, "incidents", address, "--json")
+    assert listing.stdout, listing.stderr
+    incidents = json.loads(listing.stdout)["incidents"]
+    return [incident for incident in incidents if incident["subject"] == name]
+
+
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.parametrize(
@@ -102,8 +111,7 @@ async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
     before = source(release, tmp_path / "release")
     with nodes_in(tmp_path) as nodes:
 
-        async def replace(name: str, program: Path, *options: str) -> None:
-            await asyncio.to_thread(nodes.end, name)
+        async def restart(name: str, program: Path, *options: str) -> None:
             await asyncio.to_thread(nodes.start, name, program, *architecture, *options)
             window = nodes.places[name]["window"]
             checked = await asyncio.to_thread(
@@ -126,13 +134,21 @@ async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
                 await until_whole(clients, STARTED_WITHIN_S)
             writing = asyncio.create_task(clients.write())
             for name in NAMES:
-                await replace(name, ROOT, "--keep-places")
-            await replace("n1", before)
-            # The restart of n1 counts as a failure, which the mixed-version cluster must report.
+                await asyncio.to_thread(nodes.end, name)
+                await restart(name, ROOT, "--keep-places")
+
+            # A restart can be quicker than failure detection, so n1 stays down until it is suspected.
             window = nodes.places["n2"]["window"]
-            listing = await asyncio.to_thread(masterless, "incidents", window, "--json")
-            subjects = [incident["subject"] for incident in json.loads(listing.stdout)["incidents"]]
-            assert "n1" in subjects, listing.stdout + listing.stderr
+            await asyncio.to_thread(nodes.end, "n1")
+            deadline = monotonic() + 90
+            while not any(incident["open"] for incident in await incidents_of("n1", window)):
+                assert monotonic() < deadline, "no node reported the failure of n1"
+            await restart("n1", before)
+            assert await incidents_of("n1", window), "the mixed-version cluster lost the incident"
+
+            deadline = monotonic() + 90
+            while len(clients.acknowledged) <= WRITES_MIN:
+                assert monotonic() < deadline, "the cluster acknowledged too few writes"
+                await asyncio.sleep(0.1)
             writing.cancel()
             assert await clients.lost() == []
-            assert len(clients.acknowledged) > 100
