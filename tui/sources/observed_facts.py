@@ -106,7 +106,8 @@ class ObservedStateDiffer:
         ]
         if not poll.rows:  # A partial reply can end a measurement, and with it a one-shot command.
             return self._select_changed_payloads(verification) if poll.evidence else []
-        down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
+        latest = replace(poll, rows={row.name: row for row in rows})
+        down = down_nodes(latest)
         current: list[Payload] = [GroupsObserved(_merge_membership_groups(rows)), *verification]
         ring_inputs = down, [(row.name, row.rings) for row in rows if row.rings]
         if ring_inputs != self._ring_inputs:
@@ -122,7 +123,8 @@ class ObservedStateDiffer:
             self._traffic_at = poll.at
         changes += self._named_process_changes(poll.named_processes)
         processes = None if poll.named_processes is None else self._processes
-        return [*changes, *map(RecoveryObserved, self._recoveries.update(poll, down, processes))]
+        recoveries = self._recoveries.update(poll, down, processes, latest=latest)
+        return [*changes, *map(RecoveryObserved, recoveries)]
 
     def _select_changed_payloads(self, latest_payloads: list[Payload]) -> list[Payload]:
         changes = [

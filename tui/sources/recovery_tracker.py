@@ -70,12 +70,19 @@ class RecoveryTracker:
         """The hints that each node stored for each target when it last responded."""
 
     def update(
-        self, poll: Poll, down: frozenset[NodeId], processes: Sequence[NamedProcess] | None
+        self,
+        poll: Poll,
+        down: frozenset[NodeId],
+        processes: Sequence[NamedProcess] | None,
+        *,
+        latest: Poll | None = None,
     ) -> list[NodeRecovery]:
         """Record the results of one poll, and return the recoveries that changed.
 
-        `processes` is None if the poll didn't read the named processes.
+        `processes` is None if the poll didn't read the named processes. If the poll read only some
+        nodes, `latest` also has the most recent reports of the other nodes.
         """
+        latest = latest or poll
         for name in sorted(down - self._down):
             self._record_failure(name, poll.at, self._hosted.pop(name, []))
         self._down = down
@@ -96,8 +103,10 @@ class RecoveryTracker:
                 _record_process_restarts(failure, processes, poll, down)
             _update_process_recovery_stages(failure, poll.at)
             unit = poll.engine_info.hint_unit if poll.engine_info is not None else "hints"
-            is_away = name in down or (bool(hints[name]) and not _is_alive_for_any_peer(poll, name))
-            states = reported_states(poll.rows, name)
+            is_away = name in down or (
+                bool(hints[name]) and not _is_alive_for_any_peer(latest, name)
+            )
+            states = reported_states(latest.rows, name)
             if MemberState.LEFT in states and MemberState.ALIVE not in states:
                 _drop_unfinished_hint_stages(failure)
             else:

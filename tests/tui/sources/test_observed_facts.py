@@ -183,6 +183,15 @@ def test_hints_count_as_delivered_only_after_the_node_returns(returns: bool) -> 
     assert stages(cluster)["Deliver hints"][0] == ("done" if returns else "manual")
 
 
+def test_a_poll_of_only_the_target_does_not_interrupt_the_delivery_of_hints() -> None:
+    cluster = ObservedCluster()
+    cluster.overrides[A] = {"hints": (HintCount(D, 40, 0),)}
+    cluster.poll(2)
+    cluster.slow = set(cluster.names) - {D}
+    cluster.poll()
+    assert stages(cluster) == {"Deliver hints": ("running", 0, 40)}
+
+
 def test_a_running_stage_ends_when_the_adapter_stops_reporting_it(cluster: ObservedCluster) -> None:
     cluster.fields["recovery"] = (RecoveryStage(D, "Copies catch up", "running", "", 2, 6),)
     cluster.poll(4)
