@@ -32,6 +32,7 @@ from tui.engines.findings import (
     unknown_address_finding,
     with_clients_served_flag,
 )
+from tui.engines.locations import with_ip_aliases
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
 
@@ -156,7 +157,7 @@ class PollingAdapter(ABC, Generic[Reply]):
             for e in self.poller.endpoints
             if e.id and e.connection_log.accepted
         }
-        poll = with_certificate_checks(poll, logs)
+        poll = with_ip_aliases(with_certificate_checks(poll, logs), logs)
         if any(e.listed and e.reply is None and e.error is None for e in self.poller.endpoints):
             poll = replace(poll, unsettled=True)  # A first reply is late, but not yet overdue.
         diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]

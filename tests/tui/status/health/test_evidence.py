@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 import masterless
+from cluster.client.connection_log import ConnectionLog
 from cluster.runtime import clock
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
@@ -19,6 +20,7 @@ from cluster.values.observed import RecoveryStage, RingLayout, SkippedCheck, Sys
 from cluster.values.snapshot import EngineInfo
 from tui.cli.commands import inspection
 from tui.engines.errors import PollError
+from tui.engines.locations import with_ip_aliases
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources import polled
@@ -255,6 +257,15 @@ def test_a_host_is_a_unit_of_failure(run, hosts, query, stopped, at_risk) -> Non
     assert code == 0
     assert [n["nodes"] for n in report["notices"] if n["word"] == "shared-host"] == at_risk
     assert run(result, "--without", query)[1]["without"]["nodes"] == stopped
+
+
+def test_a_named_host_can_be_selected_by_its_ip_address(run) -> None:
+    logs = {name: ConnectionLog() for name in NAMES}
+    logs[A].ip = logs[B].ip = "127.0.0.2"
+    places = Location(A, "x"), Location(B, "x")
+    result = with_ip_aliases(poll(evidence=Evidence(NAMES, (QUORUM,), locations=places)), logs)
+    for query in ("x", "127.0.0.2"):
+        assert run(result, "--without", query)[1]["without"]["nodes"] == [A, B]
 
 
 def test_a_host_with_both_copies_is_named_although_each_copy_is_needed(run) -> None:
