@@ -21,6 +21,7 @@ from tui.status.state.observed import (
     ring_agreement_text,
     ring_availability,
 )
+from tui.status.state.requirements import outdated_replicas
 from tui.view.format import counted, format_bytes, joined
 from tui.view.model import ClusterView
 from tui.view.ring_ranges import fraction_with_different_owners, ownership_fractions
@@ -152,6 +153,8 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
         parts.append(f"{percent(state.degraded.fraction)} with {plural(terms.replica)} down")
     if state.side and len(parts) > 2:
         parts[-1] += f" in the worst view ({joined(state.side)})"
+    if outdated := outdated_replicas(view).keys() & layout.members:
+        parts.append(f"{format_count(len(outdated), 'node')} with outdated data")
     return NamedRingStatus(
         kind=terms.ring,
         names=list(ring.names),

@@ -23,6 +23,8 @@ ENTRIES: Final = (
       screens=_PICTURE),
     E(("replica down", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",
       screens=_PICTURE),
+    E(("outdated", "catching up", "diverged"), "The node is running, but one of its replicas lacks writes or has different data.",
+      screens=_PICTURE),
     E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",
       screens=_TAB),
     E(("need a fallback", "per side"), "No side has a quorum of these partitions' replicas. Fallback nodes complete the quorum, so reads can be stale.",

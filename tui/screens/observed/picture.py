@@ -46,6 +46,7 @@ from tui.screens.panels.cluster_picture import (
     ring_arcs_and_has_highlight,
     summarise_cluster,
 )
+from tui.screens.panels.outdated import degraded_label, outdated_status
 from tui.screens.panels.ring_state import node_initials, node_labels, ring_state, shorten
 from tui.status.state.observed import (
     NOT_INSPECTED,
@@ -66,6 +67,7 @@ from tui.status.state.observed import (
     ring_to_display,
 )
 from tui.status.state.placement import Health
+from tui.status.state.requirements import outdated_replicas
 from tui.view.format import capitalized, format_bytes, short_number
 from tui.view.ring_ranges import (
     owners_of,
@@ -147,7 +149,7 @@ def is_diagram_worth_showing(scene: Scene) -> bool:
     if len({frozenset(owners_of(layout, index)) for index in ranges}) > 1:
         return True
     state = current_availability(scene, layout)
-    return state.is_known and len(set(worst_health_per_arc(layout, state.live, PARTS))) > 1
+    return state.is_known and len(set(_arc_health(scene, layout, state))) > 1
 
 
 def _busiest_link_arrows(scene: Scene) -> tuple[Arrow, ...]:
@@ -195,17 +197,33 @@ def highlighted_key_placement(scene: Scene, layout: RingLayout) -> KeyPlacement 
 
 @lru_cache(maxsize=32)
 def worst_health_per_arc(
-    layout: RingLayout, live_owner_counts: tuple[int, ...], arc_count: int
+    layout: RingLayout,
+    live_owner_counts: tuple[int, ...],
+    arc_count: int,
+    outdated: frozenset[NodeId] = frozenset(),
 ) -> tuple[Health, ...]:
-    """Divide the ring into equal parts, and return the health of the worst range in each."""
+    """Divide the ring into equal parts, and return the health of the worst range in each.
+    A range with an `outdated` owner is at least degraded.
+    """
     health, positions = [Health.FULL] * arc_count, ring_size(layout)
     for index, count in enumerate(live_owner_counts):
-        if level := range_severity_level(layout, index, count):
+        level = range_severity_level(layout, index, count)
+        if outdated and not outdated.isdisjoint(owners_of(layout, index)):
+            level = max(level, Health.DEGRADED)
+        if level:
             first, last = (bound - layout.lowest for bound in range_bounds(layout, index))
             last += positions * (last < first)
             for part in range(first * arc_count // positions, last * arc_count // positions + 1):
                 health[part % arc_count] = max(health[part % arc_count], Health(level))
     return tuple(health)
+
+
+def _outdated_owners(scene: Scene, layout: RingLayout) -> frozenset[NodeId]:
+    return frozenset(outdated_replicas(scene.view)).intersection(layout.members)
+
+
+def _arc_health(scene: Scene, layout: RingLayout, state: RingAvailability) -> tuple[Health, ...]:
+    return worst_health_per_arc(layout, state.live, PARTS, _outdated_owners(scene, layout))
 
 
 def current_availability(scene: Scene, layout: RingLayout) -> RingAvailability:
@@ -252,6 +270,8 @@ def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability)
         share = f"{glyphs.suspect} {percent(state.degraded.fraction)}"
         text = f"{share} with {plural(terms.replica)} down"
         return [f"{text} {side}".rstrip(), text, f"{share} lacks a {terms.replica}", share], "warn"
+    if outdated := outdated_status(scene, ring.layout.members):
+        return outdated
     return [f"{glyphs.yes} {ring_agreement_text(ring)}", f"{glyphs.yes} agreed"], "good"
 
 
@@ -315,7 +335,7 @@ def _build_ring_drawing(
 
     lit = _owned_arc_indexes(layout, scene.selected) if scene.selected in owned else None
     arcs, _ = ring_arcs_and_has_highlight(
-        worst_health_per_arc(layout, state.live, PARTS), lit, needs_monochrome(scene)
+        _arc_health(scene, layout, state), lit, needs_monochrome(scene)
     )
     if not state.is_known:
         arcs = (Arc("muted"),) * PARTS
@@ -408,14 +428,17 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
         entries.append([(f"for requests {netsplit_side_label(scene, state.side)}", "warn")])
     arcs, _ = ring_arcs_and_has_highlight(tuple(Health), None, needs_monochrome(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
-    texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)
-    levels = list(zip(arcs, (state.full, state.degraded, state.critical), texts, strict=True))
+    outdated = _outdated_owners(scene, ring.layout)
+    degraded = degraded_label(
+        terms.replica, is_down=bool(state.degraded.ranges), is_outdated=bool(outdated)
+    )
+    texts = (f"all {plural(terms.replica)} up", degraded, critical)
+    drawn = set(_arc_health(scene, ring.layout, state)) if ring.layout.ends else ()
     entries += [
-        [legend_swatch(arc, scene.glyphs), (f" {text}", "muted")]
-        for arc, extent, text in reversed(levels)
-        if extent.ranges
+        [legend_swatch(arcs[level], scene.glyphs), (f" {texts[level]}", "muted")]
+        for level in sorted(drawn, reverse=True)
     ]
-    if scene.selected in ring.layout.members and not state.down:
+    if scene.selected in ring.layout.members and not state.down and not outdated:
         entries[-1:] = [
             [legend_swatch(Arc("selection"), scene.glyphs), (" on the selected node", "muted")]
         ]

@@ -21,6 +21,7 @@ from tui.screens.observed.picture import (
 from tui.screens.observed.ranges import paint_ranges_panel, range_colour
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture import DRAWING_MIN
+from tui.screens.panels.outdated import replica_state_label
 from tui.screens.panels.parts import names_around_selection, node_name_colour
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
@@ -37,6 +38,7 @@ from tui.status.state.observed import (
     ring_agreement_text,
     ring_name,
 )
+from tui.status.state.requirements import outdated_replicas
 from tui.view.format import capitalized, counted, joined
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import (
@@ -141,6 +143,8 @@ def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability)
         return f"{SETS[scene.glyphs].suspect} not serving", "warn"
     if is_down and availability.side and state.word == "alive":
         return f"{SETS[scene.glyphs].suspect} unreachable", "warn"
+    if state.word == "alive" and (replica := outdated_replicas(scene.view).get(name)):
+        return f"{SETS[scene.glyphs].suspect} {replica_state_label(replica)}", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
     return f"{state.glyph(scene.glyphs)} {state.label}", role
 
@@ -164,6 +168,7 @@ def _paint_ownership_strip(
 ) -> None:
     glyphs, marked = SETS[scene.glyphs], highlighted_key_placement(scene, layout)
     down = current_availability(scene, layout).down
+    outdated = outdated_replicas(scene.view)
     endings = ", from the start to the end of the ring", " of the ring", ""
     heading = first_fitting([f"owned parts{ending}" for ending in endings], box.width)
     frame.text(box.x, box.y, heading, "muted")
@@ -176,6 +181,8 @@ def _paint_ownership_strip(
                 frame.text(x, y, glyphs.ghost, "bad")
             elif marked is not None and index == marked.range:
                 frame.text(x, y, glyphs.bar, "accent")
+            elif name in outdated:
+                frame.text(x, y, glyphs.bar, "warn")
             else:
                 frame.text(x, y, glyphs.bar, "selection" if name == scene.selected else "band")
 

@@ -84,7 +84,7 @@ def paint_links_panel(
         Column(f"{messages}/s", [_number_cell(k.messages_per_s, short_number) for k in shown], True),
         Column("queue", [_number_cell(k.queued_bytes, format_bytes, "warn") for k in shown], True),
         Column("bytes/s", [_number_cell(k.bytes_per_s, format_bytes) for k in shown], True),
-    ])  # fmt: skip
+    ], shrink_first_column=False)  # fmt: skip
     load = [link.messages_per_s if rates else link.bytes_per_s for link in shown]
     for y, (link, value) in enumerate(zip(shown, load, strict=True), start=inner.y + 1):
         frame.add_hitbox(inner.x, y, inner.width, 1, link.source)

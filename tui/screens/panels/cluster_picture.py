@@ -31,6 +31,12 @@ from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.followed import playing_trace_and_rows_played, visible_message_arrows
+from tui.screens.panels.outdated import (
+    degraded_label,
+    drawn_condition,
+    outdated_status,
+    replica_state_label,
+)
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
@@ -61,7 +67,7 @@ from tui.status.state.placement import (
     partitions_by_node,
     recent_ring_change,
 )
-from tui.status.state.requirements import outdated_nodes
+from tui.status.state.requirements import outdated_replicas
 from tui.status.state.sides import links_cut_both_ways, links_cut_one_way
 from tui.status.state.system import engine_info
 from tui.view.format import (
@@ -268,8 +274,11 @@ def summarise_cluster(scene: Scene) -> ClusterSummary:
         move = recent_ring_change(scene.view, ring, scene.now)
     status, _ = _ring_status_label(scene, ring, health)
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
+    outdated = tuple(outdated_replicas(scene.view))
     summary = _SUMMARIES.get_for_all(
-        (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
+        (ring, health, move),
+        (choices, outdated),
+        lambda: _summarise_ring(scene, ring, health, move),
     )
     is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
     if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
@@ -294,9 +303,15 @@ def _summarise_ring(
     by_node = ring_state(scene).owned
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = needs_monochrome(scene)
-    arcs, lit = ring_arcs_and_has_highlight(health.partitions, owned, shaped)
+    drawn = _with_outdated_partitions(scene, health)
+    arcs, lit = ring_arcs_and_has_highlight(drawn.partitions, owned, shaped)
     empty = bool(assess(scene.view, scene.now).started_empty)
-    entries = health_legend_entries(ring, health, shaped, highlighted=lit, started_empty=empty)
+    entries = health_legend_entries(ring, drawn, shaped, highlighted=lit, started_empty=empty)
+    if drawn != health:
+        is_down = Health.DEGRADED in health.partitions
+        label = degraded_label("replica", is_down=is_down, is_outdated=True)
+        degraded = entries[1]._replace(short=label, long="lack a current replica")
+        entries = (entries[0], degraded, *entries[2:])
     status, role = _ring_status_label(scene, ring, health)
     shares = {
         name: f"{percent_of_ring(ring, len(own))}%"
@@ -337,6 +352,15 @@ def _summarise_ring(
     return ClusterSummary(
         "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
     )
+
+
+def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
+    """Rate the partitions of each outdated node as degraded, unless they are already worse."""
+    levels = list(health.partitions)
+    for name in outdated_replicas(scene.view):
+        for partition in ring_state(scene).owned.get(name, ()):
+            levels[partition] = max(levels[partition], Health.DEGRADED)
+    return health._replace(partitions=tuple(levels))
 
 
 def needs_monochrome(scene: Scene) -> bool:
@@ -487,8 +511,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:
         return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
-    elif outdated := outdated_nodes(scene.view):
-        return [f"{glyphs.suspect} {len(outdated)} outdated"], "warn"
+    elif outdated := outdated_status(scene, ring.members):
+        return outdated
     elif assessment.has_lost_data or assessment.has_faulty_links:
         return ["all replicas up", "all up"], "muted"
     else:
@@ -525,6 +549,8 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.suspect} {total - unhealthy} of {total} up", "warn"
     else:
         status, role = f"{glyphs.yes} all up" if state.states else "", "good"
+    if role == "good" and (outdated := outdated_status(scene, state.states)):
+        return ClusterSummary("Cluster", [*subtitles, nodes], *outdated)
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
 
 
@@ -682,12 +708,16 @@ def node_boxes(
         SETS[scene.glyphs],
         _badges_by_node(scene, state, key_location, number_replicas=number_replicas),
     )
+    outdated = outdated_replicas(scene.view)
     boxes: dict[NodeId, NodeBox] = {}
     for name, node_state in state.states.items():
         node, condition = scene.view.nodes.get(name), state.conditions[name]
         symbol, caption = "", ""
         if condition != "up":
             symbol, caption = node_state.glyph(scene.glyphs), node_state.label
+        elif replica := outdated.get(name):
+            symbol, caption = glyphs.suspect, replica_state_label(replica)
+            condition = drawn_condition(scene, name)
         role = master_status_of(scene.view, node, scene.now) if node is not None else ""
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow

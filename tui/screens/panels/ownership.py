@@ -20,6 +20,7 @@ from tui.draw.panel import Box, TextVariants, first_fitting, paint_panel
 from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.node_roles import paint_roles_panel
+from tui.screens.panels.outdated import drawn_condition
 from tui.screens.panels.ring_state import (
     RingState,
     choose_visible_nodes,
@@ -151,7 +152,8 @@ def _build_node_row(
     node, owned = scene.view.nodes.get(name), state.owned[name]
     copied = owned - primary_partitions_by_node(ring)[name] if ring.led else frozenset[int]()
     filling = frozenset(node.filling_partitions if node else ())
-    return _Row(name, label, state.conditions[name], name == scene.selected, owned, copied, filling)
+    condition = drawn_condition(scene, name)
+    return _Row(name, label, condition, name == scene.selected, owned, copied, filling)
 
 
 def _replica_symbol(glyphs: GlyphSet) -> str:

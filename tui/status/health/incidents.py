@@ -30,7 +30,7 @@ from tui.status.health.statements import (
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import assess
 from tui.status.state.losses import write_audit_ran_before_recovery
-from tui.status.state.requirements import outdated_nodes
+from tui.status.state.requirements import outdated_replicas
 from tui.status.state.system import (
     FIRST_POLLS_US,
     dead_node_label,
@@ -525,7 +525,7 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     is_diverged = any(
         incident.began <= since <= incident.ended + _AFTERMATH_US for since in starts if since
     )
-    is_diverged |= incident.subject in outdated_nodes(view)
+    is_diverged |= incident.subject in outdated_replicas(view)
     if not (is_diverged and incident.ended and incident.stage("one view").ended):
         return incident
     last = IncidentStage(

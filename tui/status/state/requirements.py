@@ -69,11 +69,22 @@ def replicas_in_state(evidence: Evidence, state: ReplicaCondition) -> list[Repli
     return list(found.values())
 
 
-def outdated_nodes(view: ClusterView) -> set[NodeId]:
-    """Return the nodes of an external system that have a replica that is behind or diverged."""
-    evidence = view.observed.evidence or Evidence(())
+_OUTDATED: Final = IdentityCache[dict[NodeId, Replica]](4)
+
+
+def outdated_replicas(view: ClusterView) -> dict[NodeId, Replica]:
+    """Return the worst replica of each external node whose data is behind or diverged. The result
+    is cached, so don't modify it.
+    """
+    evidence = view.observed.evidence
+    if evidence is None:
+        return {}
+    return _OUTDATED.get(evidence, None, lambda: _find_outdated_replicas(evidence))
+
+
+def _find_outdated_replicas(evidence: Evidence) -> dict[NodeId, Replica]:
     outdated = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
-    return {replica.node for replica in outdated}
+    return {replica.node: replica for replica in outdated}
 
 
 def needed_unknown_replicas(evidence: Evidence, stopped: Collection[NodeId]) -> list[Replica]:

@@ -1,0 +1,50 @@
+"""The marks with which every cluster picture shows running nodes that lack data."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from cluster.values.evidence import Replica
+from cluster.values.members import NodeId
+from tui.draw.frame import StyledVariants
+from tui.draw.node_box import Condition
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.ring_state import ring_state
+from tui.status.state.requirements import outdated_replicas
+
+
+def replica_state_label(replica: Replica) -> str:
+    """Return the label of a replica that is behind or diverged."""
+    if replica.state == "diverged":
+        return "diverged"
+    return "catching up" if replica.is_recovering else "outdated"
+
+
+def drawn_condition(scene: Scene, name: NodeId) -> Condition:
+    """Return the condition that gives a node its colour. A node that lacks data isn't green."""
+    condition = ring_state(scene).conditions[name]
+    replica = outdated_replicas(scene.view).get(name)
+    if condition != "up" or replica is None:
+        return condition
+    return "joining" if replica.is_recovering else "doubtful"
+
+
+def outdated_status(scene: Scene, nodes: Collection[NodeId]) -> StyledVariants | None:
+    """Return a panel status that counts the `nodes` in the worst replica state, or None if none of
+    them lacks data.
+    """
+    replicas = [each for name, each in outdated_replicas(scene.view).items() if name in nodes]
+    diverged = [each for each in replicas if each.state == "diverged"]
+    stalled = [each for each in replicas if not each.is_recovering]
+    worst = diverged or stalled or replicas
+    if not worst:
+        return None
+    return [f"{SETS[scene.glyphs].suspect} {len(worst)} {replica_state_label(worst[0])}"], "warn"
+
+
+def degraded_label(replica_term: str, *, is_down: bool, is_outdated: bool) -> str:
+    """Return the legend text for the ranges that have lost the use of a replica."""
+    if is_down and is_outdated:
+        return "down or outdated"
+    return "on an outdated node" if is_outdated else f"{replica_term} down"
