@@ -508,7 +508,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         word = led_word if ring.led else "below quorum"
         count, symbol, role = critical, glyphs.dead, "bad"
     elif degraded:
-        count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
+        count = _with_outdated_partitions(scene, health).partitions.count(Health.DEGRADED)
+        symbol, word, role = glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:
         return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
     elif outdated := outdated_status(scene, ring.members):

@@ -51,3 +51,10 @@ def test_only_the_slots_of_the_outdated_node_are_amber():
     for name, owned in ring_state(healthy).owned.items():
         arcs = summarise_cluster(with_replica(healthy, Replica(name, "follower", "behind"))).arcs
         assert {index for index, arc in enumerate(arcs) if arc.role == "warn"} == owned
+
+
+def test_a_dead_replica_and_an_outdated_replica_add_up_in_the_status():
+    ring = ring_state(redis()).table
+    dead, outdated = (ring.members[ring.owners[index][1]] for index in (0, -1))
+    scene = with_replica(redis(dead), Replica(outdated, "follower", "behind"))
+    assert summarise_cluster(scene).status == summarise_cluster(redis(dead, outdated)).status
