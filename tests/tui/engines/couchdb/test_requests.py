@@ -22,7 +22,9 @@ from tests.tui.engines.couchdb.fake import (
     shard_map,
 )
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting
-from tui.engines.couchdb import adapter, client, copy_reader
+from tests.tui.engines.scenario import reschedule
+from tui.engines.couchdb import adapter, client, copies, copy_reader
+from tui.engines.couchdb.adapter import CouchAdapter
 from tui.engines.couchdb.client import ALLOWED
 from tui.engines.couchdb.copies import FIRST_ROUND_RANGES, ROUND_RANGES
 from tui.engines.registry import EngineError, with_secret_file, without_secrets
@@ -42,7 +44,16 @@ async def test_only_allowed_get_requests_reach_the_nodes(
 
 
 @pytest.mark.slow
-async def test_ten_thousand_databases_are_judged_with_few_requests(cluster: FakeCluster) -> None:
+async def test_ten_thousand_databases_are_judged_with_few_requests(
+    cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Each poll starts one round and waits for it, so the counts don't depend on the machine's speed.
+    reschedule(monkeypatch, CouchAdapter, patience_s=60.0, timeout_s=60.0)
+    monkeypatch.setattr(adapter, "FIRST_ROUND_WAIT_S", 60.0)
+    monkeypatch.setattr(adapter, "ROUND_WAIT_S", 60.0)
+    monkeypatch.setattr(copies, "ROUND_INTERVAL_US", 0)
+    monkeypatch.setattr(client, "STATS_INTERVAL_US", 0)
+    monkeypatch.setattr(client, "SETTINGS_INTERVAL_US", 3_600_000_000)
     ranges = {"00000000-7fffffff": [C1, C2, C3], "80000000-ffffffff": [C1, C2, C4]}
     template = shard_map("", ranges)
     for number in range(9_998):
@@ -51,16 +62,18 @@ async def test_ten_thousand_databases_are_judged_with_few_requests(cluster: Fake
     await cluster.kill(C3, C4)
     requests = cluster.nodes[C1].requests
     async with inspecting(cluster.address(), 0.25) as inspector:
+        await inspector.after_rounds(1)
+        assert sum("shards%2F" in r for r in requests) <= FIRST_ROUND_RANGES + ROUND_RANGES
+        assert len(requests) < FIRST_ROUND_RANGES + 200
         seen = await inspector.finds("no-live-copy", "copies-sampled", within_s=120)
         assert "100% of database last" in seen.finding.impact
         assert seen.view.observed.ring_total == 10_000
         assert sum("_dbs/_changes" in request for request in requests) == 20
-        assert len(requests) < FIRST_ROUND_RANGES + 200
-        requests.clear()
         for _ in range(5):
+            requests.clear()
             await inspector.poll()
-    assert len(requests) <= 5 * (5 + 3 * ROUND_RANGES)
-    assert not any("_dbs/_changes" in request for request in requests)
+            assert len(requests) == 5 + 3 * ROUND_RANGES
+            assert not any("_dbs/_changes" in request for request in requests)
 
 
 async def test_node_that_is_slow_to_send_its_maps_is_not_hung(
