@@ -32,6 +32,7 @@ from tui.engines.cassandra.connection import Credentials
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
+from tui.engines.cassandra.overload import is_catch_up_in_doubt
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
 from tui.engines.cassandra.recovery import RepairTracker
 from tui.engines.cassandra.replies import DEPARTED, Liveness, NodeReport, to_epoch_us
@@ -84,6 +85,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._recovery = RepairTracker()
         self._delivery = DeliveryTracker()
         self._state: ClusterState | None = None
+        self._first_report_at = 0
         self._addresses: dict[NodeId, Address] = {}
         """The client address of each current or former member. A replaced node disappears from
         gossip without the status LEFT.
@@ -238,7 +240,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
         measuring = poll.unsettled or state.has_pending_estimate or is_waiting
-        if self._delivery.is_measuring:
+        self._first_report_at = self._first_report_at or state.at
+        watched_us = state.at - self._first_report_at
+        if self._delivery.is_measuring or is_catch_up_in_doubt(state.compared, watched_us):
             measuring = True
             self.poller.extend_fast_polling(self.schedule.slow_s)
         return replace(

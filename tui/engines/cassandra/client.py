@@ -267,6 +267,7 @@ class CassandraClient:
             },
             requested_at=began_at,
             delivers_hints=delivers_hints,
+            has_ever_dropped=any(row.expired_count for row in inbound_rows),
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

@@ -7,14 +7,19 @@ longer a fault by then.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from cluster.config import TimeUs
-from tui.engines.cassandra.replies import InternodeInboundRow
+from cluster.values.members import NodeId
+from tui.engines.cassandra.replies import InternodeInboundRow, NodeReport
 
 WATCH_US: Final = 2_000_000
 """Microseconds for which a counter above zero must stay the same before it counts as steady."""
+HINTED_WATCH_US: Final = 9_000_000
+"""Microseconds for which a node with pending hints is watched if it has ever dropped a message. This
+fits the time limit of a one-shot command.
+"""
 BURST_US: Final = 1_000_000
 """Microseconds within which drops count as one event."""
 RECENT_US: Final = 10_000_000
@@ -42,3 +47,18 @@ class DroppedMessageTracker:
         if len(self._events) > 1:
             return True
         return None if total and now - self._changed_at < WATCH_US else False
+
+
+def is_catch_up_in_doubt(reports: Mapping[NodeId, NodeReport], watched_us: int) -> bool:
+    """Return whether further readings might show that the target of some hints still loses writes.
+
+    A slow link delivers its backlog at a steady rate, so its byte counters can look healthy for
+    several seconds. Its messages expire in bursts that can be further apart than `WATCH_US`.
+    """
+    if watched_us >= HINTED_WATCH_US:
+        return False
+    targets = {target for report in reports.values() for target in report.hints}
+    return any(
+        name in targets and report.has_ever_dropped and not report.drops
+        for name, report in reports.items()
+    )

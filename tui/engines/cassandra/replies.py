@@ -334,6 +334,8 @@ class NodeReport(Struct, frozen=True):
     """Time at which the poll began. It ended at `at`."""
     delivers_hints: bool | None = False
     """Whether the node is sending hints to some peer, or None if the role can't read that."""
+    has_ever_dropped: bool = False
+    """Whether the node has dropped an expired message from a peer since it started."""
 
     @property
     def name(self) -> NodeId:

@@ -8,7 +8,18 @@ import pytest
 pytest.importorskip("cassandra")
 
 from tests.tui.engines.cassandra.recorded import THREAD_POOLS
-from tests.tui.engines.cassandra.scenarios import LOCAL, N1, N2, N3, N4, N7, SETTINGS, rows, start
+from tests.tui.engines.cassandra.scenarios import (
+    INBOUND,
+    LOCAL,
+    N1,
+    N2,
+    N3,
+    N4,
+    N7,
+    SETTINGS,
+    rows,
+    start,
+)
 from tests.tui.engines.scenario import Session
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence
@@ -73,3 +84,16 @@ async def test_delivery_of_the_last_hint_file_is_not_healthy(session: Session, h
     status = session.observations[-1].status
     assert [check.nodes for check in status.unverified] == ([[N1, N2, N4]] if has_grant else [])
     assert any(THREAD_POOLS in text for text in status.assumptions) != has_grant
+
+
+@pytest.mark.parametrize("period_s", [3, 4, 1_000])
+async def test_status_waits_for_the_next_drops_of_a_node_with_hints(session: Session, period_s):
+    cluster = start(session, "hints-paused")
+    for second in range(10):
+        cluster.nodes[N7][INBOUND] = [{"expired_count": 7 + second // period_s}]
+        seen = await cluster.look()
+        if not seen.poll.unsettled:
+            break
+    subcodes = [finding.subcode for finding in seen.poll.findings]
+    assert not seen.poll.unsettled
+    assert ("messages-dropped" in subcodes) == (period_s < 5)
