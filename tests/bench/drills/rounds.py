@@ -299,6 +299,7 @@ class Round:
         """Check that `status` reports a healthy cluster after the repair. The nodes may take up to
         `detection_s` seconds to notice the recovery.
         """
+        self.system.await_quiet()
         deadline = monotonic() + self.system.detection_s
         listings = [self.rig.nodes, self.system.shortest_listing(self._entry_order[0])]
         for _ in range(ATTEMPTS):
