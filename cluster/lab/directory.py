@@ -25,9 +25,12 @@ _IDENTITY_FILES: Final = f"n*/{_IDENTITY_FILE}"
 
 
 def unique_temp_path() -> Path:
-    """Return a unique temporary path. The caller creates it after registering it for cleanup."""
+    """Return a unique temporary path. The caller creates it after registering it for cleanup.
+
+    The path contains no symbolic link, because Mix computes its relative links from the text.
+    """
     try:
-        parent = Path(tempfile.gettempdir())
+        parent = Path(tempfile.gettempdir()).resolve()
     except FileNotFoundError:
         message = f"Every temporary directory is full or read-only. {TEMPORARY_SPACE_ADVICE}"
         raise LabError(message, kind="disk-full") from None
