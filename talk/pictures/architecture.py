@@ -23,7 +23,8 @@ from talk.pictures.tiles import (
     paint_tile,
     supports_half_blocks,
 )
-from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box

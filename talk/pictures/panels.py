@@ -10,20 +10,20 @@ from talk.pictures.answers import paint_workload_totals
 from talk.pictures.nodes import has_master
 from talk.pictures.tiles import paint_centred
 from talk.pictures.views.clients import paint_client_lanes
-from tui.draw.cluster_drawing import Arrow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
 from tui.screens.panels.clients import paint_clients_panel
-from tui.screens.panels.cluster_picture import (
+from tui.screens.panels.cluster_picture.description import message_arrows
+from tui.screens.panels.cluster_picture.panel import (
     diagram_legend,
     paint_border,
     paint_cluster_diagram,
-    summarise_cluster,
 )
-from tui.screens.panels.followed import playing_trace_and_rows_played, visible_message_arrows
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
+from tui.screens.panels.followed import playing_trace_and_rows_played
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
 from tui.screens.panels.ring_state import highlighted_key_location
 from tui.screens.panels.stages import displayed_incident, incident_stages
@@ -54,10 +54,7 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     location, arrows = None, ()
     if architecture_of(scene.view) == "masterless" and summary.move is None:
         location = highlighted_key_location(scene)
-        arrows = tuple(
-            Arrow(a.source, a.target, a.label, a.role, a.lost)
-            for a in visible_message_arrows(scene)
-        )
+        arrows = message_arrows(scene)
     if location is not None and location.key:
         location = location._replace(key=KEY_LABEL)
     paint_border(frame, box, summary, diagram_legend(scene, summary, location, box), None)

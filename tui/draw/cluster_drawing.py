@@ -1,4 +1,4 @@
-"""Draws the cluster picture from a `ClusterDiagram`, which describes it without reference to a cluster.
+"""Draws a `ClusterDiagram` in terminal cells.
 
 Layers are drawn in order of importance: the band, walls, nodes, the key's tag, other labels, arrows,
 and last the links and unnamed nodes. Every node and label reserves its cells, and later layers avoid
@@ -11,8 +11,9 @@ from collections.abc import Iterable
 from functools import lru_cache
 from itertools import product
 from math import atan2, dist, hypot, tau
-from typing import Final, NamedTuple
+from typing import Final
 
+from tui.draw.cluster_diagram import KEY_MARK, Arrow, ClusterDiagram, RingMarker
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, CellXY, DotRaster, Frame, Point, intern_style
 from tui.draw.node_box import FILLS, NodeBox, node_bounds, paint_node
 from tui.draw.node_layout import (
@@ -26,12 +27,10 @@ from tui.draw.node_layout import (
     spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingGeometry, RingSegment, draw_ring, segment_label_boxes
+from tui.draw.ring_band import RingGeometry, draw_ring, segment_label_boxes
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
-KEY_MARK: Final = "◆"
-HINT_MARK: Final = "◇"
 _HEADS: Final[dict[GlyphSet, str]] = {
     "braille": "▶▼◀▲",
     "block": "▶▼◀▲",
@@ -42,55 +41,10 @@ between itself and its line.
 """
 _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
+_CAPTION_ROWS_MIN: Final = 20
 _ARROW_CELLS_MIN: Final = 3
 _ROUTED_LINKS_MAX: Final = 10
 Polyline = tuple[Point, ...]
-
-
-class Arrow(NamedTuple):
-    sender: str
-    receiver: str
-    label: str
-    role: str
-    lost: bool = False
-
-
-class RingMarker(NamedTuple):
-    """A labelled marker that shows the position of a key or a partition on the ring."""
-
-    turn: float
-    labels: tuple[str, ...]
-    """Variants of the label, longest first."""
-    caption: str = ""
-
-
-class OwnedRange(NamedTuple):
-    """Consecutive partitions that have the same master. `start` and `end` are fractions of the full
-    circle.
-    """
-
-    start: float
-    end: float
-    owner: str
-
-
-class ClusterDiagram(NamedTuple):
-    """The content of the cluster picture. If `arcs` is empty, the ring of partitions is not drawn."""
-
-    sides: tuple[tuple[NodeBox, ...], ...]
-    """The nodes on each side of a split, or all nodes as one side."""
-    arcs: tuple[Arc, ...] = ()
-    ranges: tuple[OwnedRange, ...] = ()
-    pin: RingMarker | None = None
-    links: tuple[tuple[str, str], ...] = ()
-    arrows: tuple[Arrow, ...] = ()
-    segments: tuple[RingSegment, ...] = ()
-    """The parts into which the band is cut, in clockwise order."""
-    glyphs: GlyphSet = "braille"
-    colour: bool = True
-    second_pin: RingMarker | None = None
-    tag_width: int = 0
-    """The width that the nodes should have for their tags, if there is room."""
 
 
 @lru_cache(maxsize=16)
@@ -202,7 +156,7 @@ class _ClusterPainter:
                 if not overlaps_any(box, margins, 1)
             )
             self._place_label(label, places, CellStyle("accent", bold=True))
-        if marker.caption:
+        if marker.caption and self.frame.height >= _CAPTION_ROWS_MIN:
             home = Box(x - len(marker.caption) // 2, y, len(marker.caption), 1)
             positions = _caption_positions(self.band, home, tuple(self.marks))
             self._place_label(marker.caption, positions, CellStyle("accent"))

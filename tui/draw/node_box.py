@@ -44,6 +44,27 @@ class NodeBadge(NamedTuple):
     role: str
 
 
+ValueKind = Literal["current", "concurrent", "siblings", "hint", "outdated", "missing", "none"]
+"""How a node's copy of the followed key compares with the other copies.
+
+"current" is the newest value, and "concurrent" is a value that conflicts with it. "siblings" are
+several conflicting values on one node. A "hint" is kept for another node. "missing" means that a
+replica lacks the key, and "none" that the node has no copy and needs none.
+"""
+
+
+class StoredValue(NamedTuple):
+    """The copy of the followed key on one node."""
+
+    kind: ValueKind
+    values: tuple[str, ...] = ()
+    """The value as printable text, or one text for each sibling."""
+    notes: tuple[str, ...] = ()
+    """Variants of the copy's role, longest first, such as "replica" or "hint for n3"."""
+    is_last_known: bool = False
+    """Whether the node has stopped responding, so that this is the last value that it reported."""
+
+
 class NodeBox(NamedTuple):
     """Everything that is drawn for one node."""
 
@@ -61,6 +82,8 @@ class NodeBox(NamedTuple):
     """The node's part of the ring, such as "41/64", or a recent change of it, such as "+33"."""
     is_new: bool = False
     """Whether the node has just joined the ring."""
+    stored: StoredValue | None = None
+    """The node's copy of the followed key, or None if the picture shows no values."""
 
 
 def node_bounds(node: NodeBox, box: Box) -> Box:

@@ -55,6 +55,18 @@ class Arc(NamedTuple):
     texture: Texture = "solid"
 
 
+class ReplicaMark(NamedTuple):
+    """One replica in the label of a partition."""
+
+    node: str
+    label: str
+    """The node's name, shortened if it is long."""
+    initial: str = ""
+    """The number or letter that stands for the node, or an empty string if it has none."""
+    state: Literal["up", "failed", "new"] = "up"
+    """A replica is new for a few seconds after a change of the ring has moved it to this node."""
+
+
 class RingSegment(NamedTuple):
     """A partition or a range. It starts at the fraction `start` of the full circle, and ends where
     the next segment starts.
@@ -64,6 +76,8 @@ class RingSegment(NamedTuple):
     mark: str = ""
     """A character or a few that identify the owner, drawn beside the segment."""
     ink: CellStyle = CellStyle("faint")
+    replicas: tuple[ReplicaMark, ...] = ()
+    """All replicas, in a ring with few partitions. They replace `mark` if there is room."""
 
 
 class RingGeometry(NamedTuple):
@@ -273,6 +287,6 @@ def draw_ring(
     boxes = (
         segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()
     )
-    for box, (_, mark, ink) in zip(boxes, segments, strict=False):
+    for box, (_, mark, ink, _) in zip(boxes, segments, strict=False):
         frame.text(box.x, box.y, mark, ink.fg, bg=ink.bg, bold=ink.bold)
     return frame

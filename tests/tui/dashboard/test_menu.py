@@ -21,7 +21,7 @@ from tui.offers.available import available_offers
 from tui.offers.data import write_offer
 from tui.offers.model import CANCEL
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture import ring_arcs_and_has_highlight
+from tui.screens.panels.cluster_picture.summary import ring_arcs_and_has_highlight
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.action_menu import paint_prompt_buttons
 from tui.status.state.placement import Health

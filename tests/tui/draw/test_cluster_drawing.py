@@ -6,7 +6,8 @@ from itertools import combinations
 
 import pytest
 
-from tui.draw.cluster_drawing import Arrow, ClusterDiagram, RingMarker, draw_cluster
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import style_by_id
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import overlaps_any

@@ -20,7 +20,7 @@ from tui.keys import BY_ACTION, node_to_restart, undo_fault_command
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
-from tui.screens.panels.cluster_picture import summarise_cluster
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.members_table import hint_count, summarize_members
 from tui.screens.panels.ring_state import ring_state

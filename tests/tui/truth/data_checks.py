@@ -13,7 +13,7 @@ from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_cou
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
-from tui.screens.panels.cluster_picture import summarise_cluster
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
 from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
 from tui.status.health.cluster_state import cluster_state

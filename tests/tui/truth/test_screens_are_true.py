@@ -18,7 +18,7 @@ from tests.tui.truth.run import FAULTS_US, Run, setup_of
 from tui.fold.fold import fold
 from tui.footer import footer_actions
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture import summarise_cluster
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.stages import incident_stages
 from tui.status.details.node_detail import summarize_node
 from tui.status.health.checks.agreement import FRESH_US

@@ -17,7 +17,7 @@ from tui.screens.messages.sequence_diagram import (
     paint_diagram,
 )
 from tui.screens.messages.sequence_panel import count_uninvolved_nodes
-from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.panels.followed import find_stale_read
 from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of

@@ -12,13 +12,8 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing, RingLayout
-from tui.draw.cluster_drawing import (
-    KEY_MARK,
-    Arrow,
-    ClusterDiagram,
-    RingMarker,
-    draw_cluster,
-)
+from tui.draw.cluster_diagram import KEY_MARK, Arrow, ClusterDiagram, RingMarker
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
@@ -32,17 +27,18 @@ from tui.screens.observed.process_tags import (
     process_badges,
     story_arrows,
 )
-from tui.screens.panels.cluster_picture import (
+from tui.screens.panels.cluster_picture.nodes import node_boxes, nodes_by_netsplit_side
+from tui.screens.panels.cluster_picture.panel import (
     DRAWING_MIN,
-    SELECTED_MARK,
     diagram_legend,
     diagram_node_labels,
-    needs_monochrome,
-    node_boxes,
-    nodes_by_netsplit_side,
     paint_border,
     paint_cluster_diagram,
     paint_ring_panel,
+)
+from tui.screens.panels.cluster_picture.summary import (
+    SELECTED_MARK,
+    needs_monochrome,
     ring_arcs_and_has_highlight,
     summarise_cluster,
 )

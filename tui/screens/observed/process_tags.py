@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.draw.cluster_drawing import KEY_MARK, Arrow
+from tui.draw.cluster_diagram import KEY_MARK, Arrow
 from tui.draw.frame import StyledText
 from tui.draw.node_box import NodeBadge
 from tui.scene import Scene

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.values.members import natural_sort_key
 from cluster.values.observed import NamedProcess
-from tui.draw.cluster_drawing import KEY_MARK
+from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.glyphs import SETS

@@ -20,7 +20,7 @@ from tui.screens.observed.picture import (
 )
 from tui.screens.observed.ranges import paint_ranges_panel, range_colour
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
-from tui.screens.panels.cluster_picture import DRAWING_MIN
+from tui.screens.panels.cluster_picture.panel import DRAWING_MIN
 from tui.screens.panels.outdated import replica_state_label
 from tui.screens.panels.parts import names_around_selection, node_name_colour
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten

@@ -10,6 +10,7 @@ from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
 from tui.status.stories.story_playback import (
+    ROW_US,
     SavedTraces,
     count_played_rows,
     earlier_period_label,
@@ -30,6 +31,8 @@ class MessageArrow(NamedTuple):
     role: str
     lost: bool = False
     reply: bool = False
+    progress: float = 1.0
+    """The part of its way that the message has travelled in the replay, from 0 to 1."""
 
 
 def retained_traces(scene: Scene) -> SavedTraces:
@@ -93,7 +96,21 @@ def visible_message_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
     for row in sequence_diagram_of(story, scene.view).rows[:played]:
         if row.shape == "request" and _is_between_two_nodes(row):
             requests.setdefault(frozenset((row.source, row.target)), row)
-    return tuple(map(_arrow_for_row, list(requests.values())[-ARROWS_MAX:]))
+    latest = list(requests.values())[-ARROWS_MAX:]
+    arrows = [_arrow_for_row(row) for row in latest]
+    if arrows and latest[-1] is sequence_diagram_of(story, scene.view).rows[played - 1]:
+        arrows[-1] = arrows[-1]._replace(progress=_row_progress(scene, played))
+    return tuple(arrows)
+
+
+def _row_progress(scene: Scene, row_number: int) -> float:
+    """Return the part of a row's time in the replay that has passed, from 0 to 1."""
+    is_paused = scene.simulated is not None and scene.simulated.paused
+    if not scene.motion or is_paused or scene.story_selection.pictured is not None:
+        return 1.0
+    kept = retained_traces(scene)
+    rows = max(0, scene.now - kept.playing_since) / (ROW_US * kept.speed)
+    return min(1.0, max(0.0, rows - (row_number - 1)))
 
 
 def _is_between_two_nodes(row: SequenceRow) -> bool:

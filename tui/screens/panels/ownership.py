@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_drawing import KEY_MARK
+from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.node_box import Condition
 from tui.draw.panel import Box, TextVariants, first_fitting, paint_panel

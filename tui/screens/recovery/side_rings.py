@@ -5,17 +5,18 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_drawing import ClusterDiagram, draw_cluster
+from tui.draw.cluster_diagram import ClusterDiagram
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.draw.ring_band import legend_swatch
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture import (
-    diagram_node_labels,
+from tui.screens.panels.cluster_picture.nodes import node_boxes
+from tui.screens.panels.cluster_picture.panel import diagram_node_labels
+from tui.screens.panels.cluster_picture.summary import (
     health_legend_entries,
     needs_monochrome,
-    node_boxes,
     ring_arcs_and_has_highlight,
     ring_segments_and_legend,
 )

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_drawing import KEY_MARK
+from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.node_box import NodeBox, text_and_fill_colours
 from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, paint_panel

@@ -16,16 +16,15 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.ring_screen import paint_rings
-from tui.screens.panels.cluster_picture import (
-    ClusterSummary,
+from tui.screens.panels.cluster_picture.panel import (
     diagram_legend,
     owner_labels_legend,
     paint_border,
     paint_cluster_diagram,
     paint_ring_panel,
     ring_disagreement_legend,
-    summarise_cluster,
 )
+from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.node_roles import paint_roles_panel
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership
 from tui.screens.panels.ring_state import highlighted_location, ring_state

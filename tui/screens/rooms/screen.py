@@ -20,7 +20,7 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.nodes import paint_nodes_screen
 from tui.screens.observed.processes import paint_processes_screen
-from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.panels.parts import hidden_rows_text, matches_filter, visible_names
 from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, paint_room_panel
 from tui.status.details.room_lanes import (

@@ -98,6 +98,8 @@ class RingDiff(NamedTuple):
     """Number of replicas that are on a new node."""
     changes: dict[NodeId, int]
     """The change in each member's number of replicas."""
+    gained: dict[NodeId, frozenset[int]]
+    """The partitions of which each member has become a replica."""
 
 
 _MOVES: Final = IdentityCache[RingDiff | None](8)
@@ -131,6 +133,7 @@ def _compare_rings(before: RingTable, after: RingTable) -> RingDiff | None:
         new_first=frozenset(p for n in new for p in new_first[n].difference(old_first.get(n, ()))),
         replicas=sum(map(len, gained)),
         changes={name: len(owned) - len(old.get(name, ())) for name, owned in new.items()},
+        gained=dict(zip(new, gained, strict=True)),
     )
 
 

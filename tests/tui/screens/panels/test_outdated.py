@@ -12,7 +12,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
-from tui.screens.panels.cluster_picture import summarise_cluster
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.ring_state import ring_state
 
 

@@ -26,7 +26,8 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
-from tui.draw.cluster_drawing import ClusterDiagram, RingMarker, draw_cluster
+from tui.draw.cluster_diagram import ClusterDiagram, RingMarker
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps_any
@@ -34,7 +35,7 @@ from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, RingSegment
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.panels.ownership import paint_ownership_panel
 from tui.screens.ring.screen import paint
 from tui.view.model import ClusterView

@@ -1,0 +1,179 @@
+"""Draws the cluster picture in a panel of the terminal, with its border and legend."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.members import NodeId
+from tui.draw.cluster_diagram import (
+    HINT_MARK,
+    KEY_MARK,
+    Arrow,
+)
+from tui.draw.cluster_drawing import draw_cluster
+from tui.draw.frame import Frame, StyledText
+from tui.draw.node_box import NodeBadge
+from tui.draw.node_layout import CIRCLE_NODES_MAX
+from tui.draw.panel import Box, first_fitting, paint_panel, paste_with_click_targets
+from tui.draw.ring_band import (
+    Arc,
+    legend_swatch,
+    segment_label_boxes,
+)
+from tui.glyphs import SETS
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.description import arrows_and_legend, build_diagram
+from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
+from tui.screens.panels.cluster_picture.summary import ELSEWHERE, ClusterSummary, summarise_cluster
+from tui.screens.panels.ring_state import (
+    LABEL_WIDTH,
+    has_masters,
+    highlighted_key_location,
+    master_role_name,
+    ring_state,
+    short_node_labels,
+    shorten,
+)
+from tui.status.state.assessment import assess
+from tui.status.state.placement import (
+    PartitionLocation,
+)
+from tui.view.format import (
+    join_spaced,
+)
+from tui.view.text_width import text_width
+
+_TAG_WIDTH_MAX: Final = 24
+DRAWING_MIN: Final = (16, 5)
+"""Columns and rows below which the panel shows only its title and status."""
+
+
+def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
+    """Draw the cluster picture in a panel, with arrows for the messages of the trace that is being
+    replayed.
+    """
+    summary, location = summarise_cluster(scene), highlighted_key_location(scene)
+    arrows, entries = arrows_and_legend(scene, location)
+    paint_border(frame, box, summary, entries + diagram_legend(scene, summary, location, box), tab)
+    paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+
+
+def paint_border(
+    frame: Frame,
+    box: Box,
+    summary: ClusterSummary,
+    legend_entries: list[StyledText],
+    tab: ScreenName | None,
+) -> None:
+    """Draw the panel's border. A subtitle takes precedence over the long form of the status."""
+    room = box.width - len(summary.title) - len(summary.status[-1]) - (13 if tab else 11)
+    subtitle = first_fitting(summary.subtitles, room)
+    paint_panel(
+        frame,
+        box,
+        summary.title,
+        tab=tab,
+        subtitle=subtitle,
+        status=summary.status[-1:] if subtitle else summary.status,
+        status_role=summary.status_role,
+        legend=legend_entries,
+    )
+
+
+def paint_cluster_diagram(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    summary: ClusterSummary,
+    key_location: PartitionLocation | None,
+    *,
+    arrows: tuple[Arrow, ...] = (),
+    number_replicas: bool = False,
+    badges: dict[NodeId, NodeBadge] | None = None,
+) -> None:
+    """Draw the picture of the cluster without a border. If `number_replicas` is set, the replicas of the
+    key are labelled with their ranks. With `badges`, the nodes are wider and have these tags.
+    """
+    if box.width < DRAWING_MIN[0] or box.height < DRAWING_MIN[1] or min(box.x, box.y) < 0:
+        return
+    diagram = build_diagram(
+        scene,
+        summary,
+        key_location,
+        # The terminal draws whole arrows, so their progress must not invalidate the cached frame.
+        arrows=tuple(arrow._replace(progress=1.0) for arrow in arrows),
+        label_width=_label_width(scene, box),
+        number_replicas=number_replicas,
+        badges=badges,
+    )
+    if badges is not None:
+        diagram = diagram._replace(tag_width=min(_TAG_WIDTH_MAX, box.width // 3))
+    paste_with_click_targets(frame, draw_cluster(diagram, box.width, box.height), box.x, box.y)
+
+
+def _label_width(scene: Scene, box: Box) -> int:
+    is_crowded = len(scene.view.nodes) > box.width // 8
+    return max(6, box.width // 7) if is_crowded else LABEL_WIDTH
+
+
+def diagram_node_labels(scene: Scene, box: Box) -> dict[str, str]:
+    """Return the usual labels of the nodes, or shorter ones if the picture is crowded."""
+    return short_node_labels(scene, _label_width(scene, box))
+
+
+def ring_disagreement_legend(scene: Scene) -> list[StyledText]:
+    """Return a legend entry that warns that the nodes disagree on the partition table. The result
+    is empty if all nodes use the table that is drawn.
+    """
+    state, nodes = ring_state(scene), scene.view.nodes
+    if state.table is None or not state.has_ring:
+        return []
+    tables = [ring for name in state.membership.observers if (ring := nodes[name].ring) is not None]
+    other = sum(table.digest != state.table.digest for table in tables)
+    assessment = assess(scene.view, scene.now)
+    if other and assessment.is_split and not assessment.is_external:
+        sides = assessment.sides
+        names = [n for side in sides if side.ring == state.table for n in side.nodes]
+        rest = [n for side in sides for n in side.nodes if n not in names]
+        if names and rest:
+            return [[(f"seen by {join_spaced(names, 3)}", "warn")]] + [
+                [(f"select {rest[0]} for its ring", "muted")]
+            ] * scene.takes_keys
+    verb = "uses" if other == 1 else "use"
+    return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
+
+
+def diagram_legend(
+    scene: Scene, summary: ClusterSummary, key_location: PartitionLocation | None, box: Box
+) -> list[StyledText]:
+    """Return the entries for the bottom border of the panel in `box`, most important first."""
+    state, glyphs = ring_state(scene), SETS[scene.glyphs]
+    marks = owner_labels_legend(summary, box.inset(1, 1))
+    colours = [
+        [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
+        for entry in summary.entries
+        if entry.partitions and not (marks and entry.short == ELSEWHERE)
+    ]
+    if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
+        colours.sort(key=lambda entry: entry[0][1] != "bad")  # Red must never be left out.
+    entries = ring_disagreement_legend(scene) + colours + marks
+    line = legend_swatch(Arc("band", "line"), scene.glyphs)
+    if has_masters(scene):
+        entries.append([(glyphs.crown, "title"), (f" {master_role_name(scene)}", "muted")])
+        entries.append([line, (" follows", "muted")])
+    elif not state.has_ring and connected_node_pairs(scene, state):
+        entries.append([line, (" see each other as alive", "muted")])
+    if len(state.states) > CIRCLE_NODES_MAX:
+        entries.append([(glyphs.alive, "band"), (" node", "muted")])
+    if state.has_ring and state.membership.network_groups and not has_masters(scene):
+        entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
+    if key_location is not None and key_location.key:
+        entries.append([(KEY_MARK, "accent"), (f" key “{shorten(key_location.key, 16)}”", "muted")])
+    return entries
+
+
+def owner_labels_legend(summary: ClusterSummary, picture: Box) -> list[StyledText]:
+    """Return the legend entry for the marks of the segments, if a picture of that size has them."""
+    shown = segment_label_boxes(picture.width, picture.height, summary.segments)
+    return [summary.marks_legend] if shown and summary.marks_legend else []

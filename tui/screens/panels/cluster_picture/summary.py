@@ -1,0 +1,435 @@
+"""The band of the cluster picture, and the title, status and legend entries that describe it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from tui.draw.frame import CellStyle, ColourRole, StyledText, StyledVariants
+from tui.draw.panel import INVERTED
+from tui.draw.ring_band import (
+    Arc,
+    ReplicaMark,
+    RingSegment,
+    Texture,
+    Weight,
+)
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.outdated import (
+    degraded_label,
+    outdated_status,
+)
+from tui.screens.panels.ring_state import (
+    LABEL_WIDTH,
+    RingState,
+    has_masters,
+    master_role_name,
+    node_initials,
+    node_labels,
+    ring_state,
+    shorten,
+)
+from tui.status.health.cluster_state import cluster_state
+from tui.status.state.assessment import assess
+from tui.status.state.masters import architecture_of
+from tui.status.state.placement import (
+    Health,
+    RingDiff,
+    RingHealth,
+    master_ranges,
+    recent_ring_change,
+)
+from tui.status.state.requirements import outdated_replicas
+from tui.status.state.system import engine_info
+from tui.view.format import (
+    counted,
+    format_ring_share,
+    joined,
+    percent_of_ring,
+)
+from tui.view.memo import IdentityCache
+
+_ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
+_WEIGHTS: Final[dict[Health, Weight]] = {
+    Health.FULL: "full",
+    Health.DEGRADED: "half",
+    Health.CRITICAL: "broken",
+}
+"""The shapes that show a partition's health without colour."""
+_TEXTURES: Final[dict[Health, Texture]] = {
+    Health.FULL: "solid",
+    Health.DEGRADED: "dotted",
+    Health.CRITICAL: "crossed",
+}
+"""The patterns that accompany the colours. They leave the thickness free to show a highlight."""
+_ARCHITECTURES: Final = {
+    "single": "one fixed master",
+    "primary": "a master and its workers",
+    "failover": "a master with failover",
+    "majority": "a master elected by majority",
+}
+SELECTED_MARK: Final = CellStyle("selection", bold=True)
+ELSEWHERE: Final = "elsewhere"
+RANGES_MAX: Final = 24
+"""With more ranges than this, ownership is too fragmented to label each range with its owner."""
+NAMED_PARTITIONS_MAX: Final = 16
+"""Number of partitions up to which every segment names all its replicas."""
+
+
+class LegendEntry(NamedTuple):
+    """A legend entry for the ring: one partition style and the number of partitions that are drawn
+    in it.
+    """
+
+    arc: Arc
+    partitions: int
+    short: str
+    long: str
+    """Continues a sentence that starts with the count."""
+
+
+class ClusterSummary(NamedTuple):
+    """The title, status and other texts that surround the cluster picture."""
+
+    title: str
+    subtitles: list[str]
+    status: Sequence[str]
+    status_role: str
+    arcs: tuple[Arc, ...] = ()
+    entries: tuple[LegendEntry, ...] = ()
+    segments: tuple[RingSegment, ...] = ()
+    shares: tuple[tuple[NodeId, str], ...] = ()
+    move: RingDiff | None = None
+    """The recent change of the ring that is highlighted."""
+    marks_legend: StyledText | None = None
+    """The legend entry that explains the marks of the segments."""
+
+
+_SUMMARIES: Final = IdentityCache[ClusterSummary](16)
+
+
+def summarise_cluster(scene: Scene) -> ClusterSummary:
+    state = ring_state(scene)
+    if state.table is None or not state.has_ring:
+        return _summarise_members(scene, state)
+    ring = state.table
+    assessment = assess(scene.view, scene.now)
+    health = assessment.health
+    # In a split, each side removes the other, which is not a rebalancing of the cluster. Partitions
+    # that started empty haven't moved either.
+    move = None
+    if not assessment.is_split and not assessment.started_empty:
+        move = recent_ring_change(scene.view, ring, scene.now)
+    status, _ = _ring_status_label(scene, ring, health)
+    choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
+    outdated = tuple(outdated_replicas(scene.view))
+    failed = failed_nodes(scene)
+    summary = _SUMMARIES.get_for_all(
+        (ring, health, move),
+        (choices, outdated, failed),
+        lambda: _summarise_ring(scene, ring, health, move),
+    )
+    is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
+    if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
+        return _mark_startup_partitions_pending(scene, summary, health)
+    return summary
+
+
+def _mark_startup_partitions_pending(
+    scene: Scene, summary: ClusterSummary, health: RingHealth
+) -> ClusterSummary:
+    """Show the partitions that a new cluster hasn't set up yet as pending instead of as failed."""
+    pending = Arc("joining", "half")
+    arcs = tuple(pending if level else Arc("band") for level in health.partitions)
+    entry = LegendEntry(pending, arcs.count(pending), "being set up", "are being set up")
+    status = [f"{SETS[scene.glyphs].joining} starting"]
+    return summary._replace(status=status, status_role="joining", arcs=arcs, entries=(entry,))
+
+
+def _summarise_ring(
+    scene: Scene, ring: RingTable, health: RingHealth, move: RingDiff | None
+) -> ClusterSummary:
+    by_node = ring_state(scene).owned
+    owned = by_node.get(scene.selected) if scene.selected and move is None else None
+    shaped = needs_monochrome(scene)
+    drawn = _with_outdated_partitions(scene, health)
+    arcs, lit = ring_arcs_and_has_highlight(drawn.partitions, owned, shaped)
+    empty = bool(assess(scene.view, scene.now).started_empty)
+    entries = health_legend_entries(ring, drawn, shaped, highlighted=lit, started_empty=empty)
+    if drawn != health:
+        is_down = Health.DEGRADED in health.partitions
+        label = degraded_label("replica", is_down=is_down, is_outdated=True)
+        degraded = entries[1]._replace(short=label, long="lack a current replica")
+        entries = (entries[0], degraded, *entries[2:])
+    status, role = _ring_status_label(scene, ring, health)
+    shares = {
+        name: f"{percent_of_ring(ring, len(own))}%"
+        if ring.slots
+        else f"{len(own)}/{ring.partitions}"
+        for name, own in by_node.items()
+    }
+    if move is not None:
+        arcs, _ = ring_arcs_and_has_highlight(health.partitions, move.partitions, shaped, "accent")
+        shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
+        total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
+        moved = f"{total} replicas moved", f"moved ({total} replicas)"
+        rest = (entry for entry in entries[1:] if entry.partitions)
+        entries = (LegendEntry(Arc("accent"), len(move.partitions), *moved), *rest)
+        if role != "bad":
+            changes = (move.joined, "joined"), (move.left, "removed")
+            text = ", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)
+            status, role = [text], "accent"
+    if lit and owned is not None and scene.selected is not None:
+        name = shorten(scene.selected, 12)
+        if role == "good":
+            count = f"{len(owned)} of {ring.partitions}"
+            share = format_ring_share(ring, len(owned)) if ring.slots else count
+            status, role = [f"{name} holds {share}"], "title"
+        others = _partition_arc(Health.FULL, False, shaped, ring_is_healthy=role == "title")
+        rest = ring.partitions - len(owned)
+        entries = (
+            LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
+            LegendEntry(others, rest, ELSEWHERE, "do not"),
+            *(entry for entry in entries[1:] if entry.partitions),
+        )
+    if ring.slots:
+        subtitles = [f"{ring.slots:,} hash slots"]
+    else:
+        partitions = counted(ring.partitions, "partition")
+        subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
+    segments, note = ring_segments_and_legend(ring, scene.selected, move, failed_nodes(scene))
+    return ClusterSummary(
+        "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
+    )
+
+
+def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
+    """Rate the partitions of each outdated node as degraded, unless they are already worse."""
+    levels = list(health.partitions)
+    for name in outdated_replicas(scene.view):
+        for partition in ring_state(scene).owned.get(name, ()):
+            levels[partition] = max(levels[partition], Health.DEGRADED)
+    return health._replace(partitions=tuple(levels))
+
+
+def needs_monochrome(scene: Scene) -> bool:
+    return not scene.colour or scene.glyphs == "ascii"
+
+
+def failed_nodes(scene: Scene) -> frozenset[NodeId]:
+    """Return the nodes that the picture draws as down."""
+    conditions = ring_state(scene).conditions
+    return frozenset(name for name, condition in conditions.items() if condition == "down")
+
+
+def replica_marks(
+    ring: RingTable, partition: int, move: RingDiff | None, failed: frozenset[NodeId]
+) -> tuple[ReplicaMark, ...]:
+    """Return the replicas of a partition in order of preference, each with its state."""
+    initials, labels = node_initials(ring.members), node_labels(ring.members, LABEL_WIDTH)
+    marks: list[ReplicaMark] = []
+    for owner in ring.owners[partition]:
+        name = ring.members[owner]
+        mark = ReplicaMark(name, label=labels[name], initial=initials.get(name, ""))
+        if name in failed:
+            mark = mark._replace(state="failed")
+        elif move is not None and partition in move.gained[name]:
+            mark = mark._replace(state="new")
+        marks.append(mark)
+    return tuple(marks)
+
+
+def ring_segments_and_legend(
+    ring: RingTable,
+    selected: NodeId | None,
+    move: RingDiff | None,
+    failed: frozenset[NodeId] = frozenset(),
+) -> tuple[tuple[RingSegment, ...], StyledText | None]:
+    """Return the segments of the band, and the legend entry for their marks. Each partition is a
+    segment with the mark of its first replica. With masters, each master's range is a segment.
+    """
+    if ring.led:
+        ranges = master_ranges(ring)
+        starts = [each.start for each in ranges] if len(ranges) <= RANGES_MAX else []
+        return tuple(RingSegment(start / ring.partitions) for start in starts), None
+    marks, segments = node_initials(ring.members), list[RingSegment]()
+    note: StyledText | None = None
+    for partition, owners in enumerate(ring.owners):
+        first = ring.members[owners[0]]
+        segment = RingSegment(partition / ring.partitions, marks.get(first, ""))
+        if ring.partitions <= NAMED_PARTITIONS_MAX:
+            segment = segment._replace(replicas=replica_marks(ring, partition, move, failed))
+        if move is not None and partition in move.new_first:
+            segment = segment._replace(ink=INVERTED)
+            note = [(segment.mark, INVERTED.fg), (" = new first replica", "muted")]
+        elif move is None and first == selected:
+            segment = segment._replace(ink=SELECTED_MARK)
+        if note is None:
+            note = [(segment.mark, "title"), (f" first replica is {shorten(first, 12)}", "muted")]
+        segments.append(segment)
+    return tuple(segments), note
+
+
+def _partition_arc(
+    health: Health,
+    highlighted: bool | None,
+    monochrome: bool,
+    *,
+    ring_is_healthy: bool = False,
+    highlight: ColourRole = "selection",
+) -> Arc:
+    """Return the drawing style of a partition. `highlighted` is None unless a node's partitions are
+    highlighted.
+
+    Highlighting never hides a problem, because an unhealthy partition keeps its colour. A healthy
+    one gets the colour `highlight`. Unless the ring is `ring_is_healthy`, the other partitions are drawn thinner.
+    """
+    role, weight = _ROLES[health], _WEIGHTS[health] if monochrome else "full"
+    texture = "solid" if monochrome else _TEXTURES[health]
+    if highlighted is None:
+        return Arc(role, weight, health, texture)
+    if highlighted:
+        return Arc(role if health else highlight, weight, health, texture)
+    if ring_is_healthy:
+        return Arc(role, "line" if monochrome else "full")
+    return Arc(role, "line" if monochrome and health < Health.CRITICAL else "half", health, texture)
+
+
+def ring_arcs_and_has_highlight(
+    partitions: tuple[Health, ...],
+    to_highlight: frozenset[int] | None,
+    monochrome: bool,
+    highlight: ColourRole = "selection",
+) -> tuple[tuple[Arc, ...], bool]:
+    """Return the drawing style of each partition, and whether the partitions in `to_highlight` are
+    highlighted.
+    """
+    unhealthy = {partition for partition, health in enumerate(partitions) if health}
+    # The partitions of the only node that is down already stand out.
+    if to_highlight is None or (unhealthy and to_highlight == unhealthy):
+        return tuple(_partition_arc(health, None, monochrome) for health in partitions), False
+    arcs = (
+        _partition_arc(
+            h, p in to_highlight, monochrome, ring_is_healthy=not unhealthy, highlight=highlight
+        )
+        for p, h in enumerate(partitions)
+    )
+    return tuple(arcs), True
+
+
+def health_legend_entries(
+    ring: RingTable,
+    health: RingHealth,
+    monochrome: bool,
+    *,
+    highlighted: bool,
+    started_empty: bool = False,
+) -> tuple[LegendEntry, ...]:
+    replicas, quorum = ring.replicas, health.quorum
+    if ring.led:
+        texts = [
+            ("all up", "have their master and replicas up"),
+            ("replica down", "lack a replica"),
+            ("no master", "have no master up"),
+        ]
+    else:
+        up = f"{counted(replicas, 'replica')} up"
+        some = str(quorum) if quorum == replicas - 1 else f"{quorum} to {replicas - 1}"
+        few = "none" if quorum == 1 else "1 or none" if quorum == 2 else f"under {quorum}"
+        texts = [
+            (up, f"have {up}"),
+            (f"only {some}", f"have {some} up: still a quorum"),
+            (f"{few} up", f"have {few} up"),
+        ]
+        if health.divided:
+            texts[0] = ("on one side", "are stored on one side only")
+            texts[1] = ("degraded", "are degraded, but a side has a quorum")
+            texts[2] = (f"{few} per side", f"have {few} up on each side")
+        if started_empty:  # The owners of such partitions are up.
+            texts[2] = ("lack data", "lack their data or a quorum")
+        if _is_only_divided(health):
+            texts[1] = ("divided", "are divided: another side stores them too")
+    return tuple(
+        LegendEntry(
+            _partition_arc(level, highlighted or None, monochrome),
+            health.partitions.count(level),
+            *text,
+        )
+        for level, text in zip(Health, texts, strict=True)
+        if level is not Health.DEGRADED or ring.led or quorum < replicas or health.divided
+    )
+
+
+def _is_only_divided(health: RingHealth) -> bool:
+    """Return whether a split is the only problem of every unhealthy partition."""
+    if Health.CRITICAL in health.partitions:
+        return False
+    return 0 < health.divided == health.partitions.count(Health.DEGRADED)
+
+
+def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
+    glyphs = SETS[scene.glyphs]
+    critical = health.partitions.count(Health.CRITICAL)
+    degraded = health.partitions.count(Health.DEGRADED)
+    assessment = assess(scene.view, scene.now)
+    if _is_only_divided(health):
+        count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
+    elif assessment.unreachable and not assessment.is_external:
+        count, symbol, role = len(assessment.unreachable), glyphs.dead, "bad"
+        word = "missing" if assessment.started_empty else "unreachable"
+    elif critical and health.divided and not assessment.unreadable and not assessment.is_external:
+        count, symbol, word, role = critical, glyphs.dead, "need a fallback", "bad"
+    elif critical:
+        # Redis can reject queries for all slots when some lack a master.
+        led_word = "lack a master" if ring.slots else "unavailable"
+        word = led_word if ring.led else "below quorum"
+        count, symbol, role = critical, glyphs.dead, "bad"
+    elif degraded:
+        count = _with_outdated_partitions(scene, health).partitions.count(Health.DEGRADED)
+        symbol, word, role = glyphs.suspect, "degraded", "warn"
+    elif assessment.is_split and not assessment.is_external:
+        return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
+    elif outdated := outdated_status(scene, ring.members):
+        return outdated
+    elif assessment.has_lost_data or assessment.has_faulty_links:
+        return ["all replicas up", "all up"], "muted"
+    else:
+        return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
+    if ring.slots:
+        short = "all" if count == ring.partitions else f"{percent_of_ring(ring, count)}%"
+        return [
+            f"{symbol} {share} {word}" for share in (format_ring_share(ring, count), short)
+        ], role
+    return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
+
+
+def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
+    view, glyphs, word = scene.view, SETS[scene.glyphs], master_role_name(scene)
+    assessment = assess(view, scene.now)
+    engine, masters = engine_info(view), assessment.masters
+    nodes = counted(len(state.states), "node")
+    kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
+    subtitles = [f"{nodes}, {kind}" if engine is None else f"{nodes} of {kind}"] if kind else []
+    unhealthy = sum(condition != "up" for condition in state.conditions.values())
+    if len(masters) > 1:
+        status, role = f"{glyphs.dead} {len(masters)} {word}s", "bad"
+    elif state.membership.network_groups:
+        status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
+    elif masters:
+        status, role = f"{word} {shorten(masters[0], 14)}", "good"
+        is_reachable = assessment.is_all_data_reachable and not assessment.has_faulty_links
+        if unhealthy or not (assessment.is_external or is_reachable):
+            role = "warn"
+    elif has_masters(scene):
+        status, role = f"{glyphs.dead} no {word}", "bad"
+    elif unhealthy:
+        total = len(state.states)
+        status, role = f"{glyphs.suspect} {total - unhealthy} of {total} up", "warn"
+    else:
+        status, role = f"{glyphs.yes} all up" if state.states else "", "good"
+    if role == "good" and (outdated := outdated_status(scene, state.states)):
+        return ClusterSummary("Cluster", [*subtitles, nodes], *outdated)
+    return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
