@@ -62,6 +62,7 @@ from cluster.values.snapshot import (
     TreeComparison,
     VotingState,
 )
+from cluster.values.versions import ReplicaJson
 from cluster.values.writes import FaultAudit, NodeWrites, WriteSpan
 
 Basis = Literal["reported", "inferred", "polled"]
@@ -1019,6 +1020,26 @@ class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):
     http_address: Address = msgspec.field(name="window")
 
 
+class KeyFollowed(Struct, frozen=True, array_like=True, tag="key.follow"):
+    """An observer began to watch what the nodes store for one key, instead of any earlier key."""
+
+    key: str
+    replaces: str = ""
+    """The earlier key, if the demo switched because a fault missed all replicas of that key."""
+
+
+class CopyObserved(Struct, frozen=True, array_like=True, tag="key.copy"):
+    """An observer found a change in what one node stores for the followed key.
+
+    This is the only fact that contains stored values. Nodes never report it.
+    """
+
+    key: str
+    subject: NodeId
+    held: ReplicaJson | None
+    """The node's own record, or None if the node didn't respond."""
+
+
 class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
     """An observer lost its connection to a node's HTTP API. The node itself may still be running."""
 
@@ -1320,6 +1341,8 @@ Payload = (
     | FaultInjected
     | FaultHealed
     | ProcessObserved
+    | KeyFollowed
+    | CopyObserved
     | WindowClosed
     | WindowTried
     | ClockCompared

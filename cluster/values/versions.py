@@ -380,3 +380,5 @@ class ReplicaJson(Struct, frozen=True):
     """Whether the node owns the key in its current ring."""
     context: Context
     siblings: tuple[SiblingJson, ...]
+    hints_for: tuple[str, ...] = ()
+    """The nodes to which this node still has to deliver the key. Earlier releases omit it."""

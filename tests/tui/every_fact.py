@@ -6,6 +6,7 @@ from cluster.facts import (
     ChecksSkipped,
     ClockCompared,
     CopiesDropped,
+    CopyObserved,
     DrainEnded,
     DrainProgressed,
     EvidenceObserved,
@@ -23,6 +24,7 @@ from cluster.facts import (
     HintsExpired,
     HintsHandedOver,
     HintStored,
+    KeyFollowed,
     KindUnknown,
     MasterChosen,
     MemberChanged,
@@ -119,6 +121,7 @@ from cluster.values.process_messages import (
 )
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, HintCount, OperationRates
+from cluster.values.versions import ReplicaJson, SiblingJson
 from cluster.values.writes import NodeWrites, WriteSpan
 from tests.tui.story import SECOND, START, table
 
@@ -220,6 +223,8 @@ EVERY: list[Payload] = [
         (MessageUpdate(1, START, "lost"),),
     ),
     MessagesCounted(1_000_000, (MessageCount(N2, N1, ":cart", "call", ":add", "", 1, 80),), (LinkCount(N2, N1, "decoded", 2, 130, 1),)),
+    KeyFollowed("cart", "bag"),
+    CopyObserved("cart", N2, ReplicaJson(N2, False, {"n1.1.1": 1}, (SiblingJson("n1.1.1", 1, N1, 5, "value", "text/plain", 3, "dGVh"),), (N1,))),
     WatchSampled(100, (N1, N2), 2, 99),
     ServiceObserved((Finding("writes-refused", "n2 refuses writes", "its disk is full", (N2,)),), 100_000),
     FlowStopped("quiz", (StageRow("grade", 1, "relay", 3, 5, 8, 9, 6, 2, 1),), N2),

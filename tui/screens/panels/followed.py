@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.scene import Scene
+from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
 from tui.status.stories.story_playback import (
@@ -45,13 +46,15 @@ def retained_traces(scene: Scene) -> SavedTraces:
 def highlighted_key(scene: Scene) -> str:
     """Return the key to highlight in the dashboard.
 
-    This is the key that the user chose to follow, or otherwise the key of the trace being replayed.
-    If there is neither, the result is an empty string.
+    This is the key that the user chose to follow, or otherwise the key that the source observes,
+    such as the demo's key. If there is neither, the result is an empty string.
     """
-    if scene.followed_key:
-        return scene.followed_key
-    story = scene.story_selection.pictured or retained_traces(scene).playing
-    return story.key if story is not None else ""
+    return scene.followed_key or scene.view.followed.key
+
+
+def followed_copies(scene: Scene) -> KeyCopies:
+    """Return what each node stores for the highlighted key."""
+    return key_copies(scene.view, highlighted_key(scene), scene.now)
 
 
 def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int]:

@@ -73,8 +73,8 @@ def format_context(context: Context) -> str:
     )
 
 
-def value_text(sibling: SiblingJson) -> str:
-    """Return a short description of a value."""
+def value_text(sibling: SiblingJson, quote: str = '"') -> str:
+    """Return a short description of a value. Text is enclosed in `quote`."""
     match sibling.kind:
         case "deleted":
             return "deleted"
@@ -89,7 +89,7 @@ def value_text(sibling: SiblingJson) -> str:
                 return f"{sibling.size} bytes"
             if not text.isprintable():
                 return f"{sibling.size} bytes"
-            return f'"{text}"' + ("…" if sibling.size > len(text.encode()) else "")
+            return f"{quote}{text}{quote}" + ("…" if sibling.size > len(text.encode()) else "")
         case _:
             return f"{sibling.kind} {sibling.value}"
 

@@ -201,7 +201,7 @@ def test_cluster_picture_gets_the_requests_that_have_played() -> None:
     second = diagram_of(put(0)).rows[1]
     (arrow,) = visible_message_arrows(playing(calm, 2))
     assert (arrow.source, arrow.target) == (second.source, second.target)
-    assert highlighted_key(playing(put(0), 2)) == KEY.decode()
+    assert highlighted_key(playing(put(0), 2)) == ""
     assert highlighted_key(replace(put(0), followed_key="cat")) == "cat"
 
 

@@ -1,0 +1,314 @@
+"""Classifies what each node stores for the followed key, and summarizes it in a caption.
+
+The cluster picture, the site and the lessons' table all draw the result of `key_copies`. Copies are
+compared by their version vectors, never by their text or by clocks. The last known copy of a stopped
+node takes part in the comparison, because that copy is still on the node's disk.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.config import SECOND
+from cluster.values.members import NodeId
+from cluster.values.versions import ReplicaJson, SiblingJson
+from tui.status.details.key_detail import key_hash_partition_and_owners, value_text
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.masters import architecture_of
+from tui.view.followed_key import FollowedKey, ObservedCopy
+from tui.view.format import StatusLine, Tone, joined
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
+
+CopyState = Literal[
+    "current", "outdated", "conflicting", "siblings", "missing", "wiped", "none", "unknown"
+]
+"""What one node stores.
+
+- `current`: one value, and no node has a newer or a concurrent one.
+- `outdated`: another node has everything that this node has, and more.
+- `conflicting`: another node has a concurrent value, and neither has seen the other's write.
+- `siblings`: several concurrent values, and no node has a newer one.
+- `missing`: nothing, although the node is a replica and the key has been written.
+- `wiped`: nothing, because the node's disk was erased.
+- `none`: nothing, as expected.
+- `unknown`: the node has not responded since the key was chosen.
+"""
+ARRIVAL_US: Final = 4 * SECOND
+"""Time for which a node is marked after it has received a write that it had missed."""
+VALUE_CHARS_MAX: Final = 16
+"""Maximum number of characters of a key or a value in a caption."""
+
+
+class NodeCopy(Struct, frozen=True):
+    """One node's copy of the followed key, compared with the other nodes' copies."""
+
+    node: NodeId
+    state: CopyState
+    values: tuple[str, ...] = ()
+    """The stored values as printable text, without quotes. There are several for siblings."""
+    is_replica: bool = False
+    """Whether the node should store the key. A running node is judged by its own ring."""
+    hints_for: tuple[NodeId, ...] = ()
+    """The nodes to which this node still has to deliver the key."""
+    last_known: bool = False
+    """Whether the node doesn't respond, so that `values` is what it stored when it last did."""
+    caught_up: bool = False
+    """Whether the node has just received a write that it had missed."""
+    branch: int = 0
+    """Numbers the different versions among `conflicting` copies from 0, in the order of the nodes."""
+    label: str = ""
+    """A short description, such as "replica", "outdated" or "hint for n3". Empty for `none`."""
+    tone: Tone = "plain"
+    """The tone of `label`."""
+
+
+class KeyCopies(Struct, frozen=True):
+    """The copies of one key on all nodes."""
+
+    key: str = ""
+    nodes: dict[NodeId, NodeCopy] = {}
+    """One entry per node of the view, in the same order. Empty if there is no key."""
+    caption: StatusLine = StatusLine("", "plain")
+    """The description below the ring. Its `short` form is for narrow screens."""
+
+
+NO_COPIES: Final = KeyCopies()
+_cache: Final = IdentityCache[KeyCopies](entries_max=8)
+
+
+def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
+    """Return what each node stores for `key` at the time of the view.
+
+    Every node is `unknown` if the view has no observations of that key, as in older recordings.
+    """
+    if not key:
+        return NO_COPIES
+    followed = view.followed if view.followed.key == key else _NOT_OBSERVED
+    _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, now))
+    names = tuple(view.nodes)
+    stopped = tuple(n.name for n in view.nodes.values() if n.process in ("gone", "paused"))
+    arrived = tuple(
+        name
+        for name, copy in followed.copies.items()
+        if copy.caught_up_at and now - copy.caught_up_at < ARRIVAL_US
+    )
+    situation = _Situation(key, names, owners, stopped, arrived, architecture_of(view))
+    return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
+
+
+class _Situation(Struct, frozen=True):
+    """Everything except the observations on which the comparison depends."""
+
+    key: str
+    names: tuple[NodeId, ...]
+    owners: tuple[NodeId, ...]
+    stopped: tuple[NodeId, ...]
+    arrived: tuple[NodeId, ...]
+    architecture: str
+
+
+_NOT_OBSERVED: Final = FollowedKey()
+_NO_RESPONSE: Final = ObservedCopy(responds=False)
+
+
+def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
+    observed = {name: followed.copies.get(name, _NO_RESPONSE) for name in situation.names}
+    stored = [copy.held for copy in observed.values() if copy.held and copy.held.context]
+    newest = _newest_records(stored)
+    nodes: dict[NodeId, NodeCopy] = {}
+    for name, copy in observed.items():
+        held = copy.held
+        responds = copy.responds and name not in situation.stopped
+        is_replica = held.owner if held is not None and responds else name in situation.owners
+        state = _state_of(copy, newest, is_expected=is_replica and followed.was_stored)
+        hints_for = tuple(map(NodeId, held.hints_for)) if held is not None else ()
+        caught_up = responds and is_replica and name in situation.arrived and state == "current"
+        label, tone = _label(
+            state, hints_for, is_replica=is_replica, responds=responds, caught_up=caught_up
+        )
+        branch = 0
+        if held is not None and state == "conflicting":
+            branch = [record.context for record in newest].index(held.context)
+        nodes[name] = NodeCopy(
+            node=name,
+            state=state,
+            values=_values_of(held),
+            is_replica=is_replica,
+            hints_for=hints_for,
+            last_known=held is not None and not responds and not copy.wiped,
+            caught_up=caught_up,
+            branch=branch,
+            label=label,
+            tone=tone,
+        )
+    if not followed.copies:
+        return KeyCopies(situation.key, nodes)
+    caption = _caption(situation, list(nodes.values()), was_stored=followed.was_stored)
+    return KeyCopies(situation.key, nodes, caption)
+
+
+def _covers(record: ReplicaJson, other: ReplicaJson) -> bool:
+    return all(record.context.get(actor, 0) >= count for actor, count in other.context.items())
+
+
+def _newest_records(stored: list[ReplicaJson]) -> list[ReplicaJson]:
+    """Return one record for each version vector that no other vector supersedes."""
+    newest: list[ReplicaJson] = []
+    for record in stored:
+        if not any(_covers(other, record) for other in newest):
+            newest = [other for other in newest if not _covers(record, other)]
+            newest.append(record)
+    return newest
+
+
+def _state_of(copy: ObservedCopy, newest: list[ReplicaJson], *, is_expected: bool) -> CopyState:
+    held = copy.held
+    if held is None:
+        return "unknown"
+    if not held.context:
+        if copy.wiped:
+            return "wiped"
+        return "missing" if is_expected else "none"
+    if all(held.context != record.context for record in newest):
+        return "outdated"
+    if len(newest) > 1:
+        return "conflicting"
+    return "siblings" if len(held.siblings) > 1 else "current"
+
+
+def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
+    return tuple(map(_unquoted_text, held.siblings)) if held is not None else ()
+
+
+def _unquoted_text(sibling: SiblingJson) -> str:
+    return value_text(sibling, quote="") or '""'
+
+
+def _label(
+    state: CopyState,
+    hints_for: tuple[NodeId, ...],
+    *,
+    is_replica: bool,
+    responds: bool,
+    caught_up: bool,
+) -> tuple[str, Tone]:
+    if state == "unknown":
+        return "unknown", "muted"
+    if state == "none":
+        return ("replica" if is_replica else ""), "muted"
+    if state == "wiped":
+        return "wiped", "bad"
+    if state == "missing":
+        return "no copy", "bad"
+    if state == "outdated":
+        return "outdated", "bad"
+    if not responds:
+        return "last known", "muted"
+    if hints_for and not is_replica:
+        return f"hint for {' '.join(hints_for)}", "warn"
+    if state == "siblings":
+        return "siblings", "warn"
+    if caught_up:
+        return "caught up", "good"
+    return ("replica" if is_replica else "extra copy"), "muted"
+
+
+# --- The caption ---------------------------------------------------------------------------------
+
+
+def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
+    """Describe the most notable thing about the copies in one or two short sentences."""
+    key = _shortened(situation.key)
+    holders = [copy for copy in copies if copy.state in ("current", "siblings", "conflicting")]
+    if not holders:
+        return _caption_without_value(key, copies, was_stored=was_stored)
+    if holders[0].state == "conflicting":
+        return _conflict_caption(key, holders, situation.architecture)
+    value = _value_phrase(holders[0])
+    write = f"{key} = {value}"
+    if all(copy.last_known for copy in holders):
+        names = joined(_names(holders))
+        verb = _verb(holders, "has", "have")
+        text = f"Only {names} {verb} {write}, and {_verb(holders, 'it is', 'they are')} down."
+        return StatusLine(text, "bad", f"Only {names} {verb} {value}.")
+    if holders[0].state == "siblings":
+        text = f"Concurrent writes left siblings: {write}."
+        return StatusLine(text, "warn", f"Both are kept: {value}.")
+    if lagging := _lagging_copies(copies):
+        return _lag_caption(lagging, holders, write=write, value=value)
+    if arrived := [copy for copy in holders if copy.caught_up]:
+        names = joined(_names(arrived))
+        text = f"{names} caught up and now {_verb(arrived, 'stores', 'store')} {write}."
+        return StatusLine(text, "good", f"{names} received {value}.")
+    running = [copy for copy in holders if not copy.last_known]
+    names = joined(_names([copy for copy in running if copy.is_replica] or running))
+    if down := [copy for copy in holders if copy.last_known and copy.is_replica]:
+        text = (
+            f"{joined(_names(down))} {_verb(down, 'is', 'are')} down. {write} is still on {names}."
+        )
+        return StatusLine(text, "plain", f"{value} is still on {names}.")
+    return StatusLine(f"{write} is stored on {names}.", "plain", f"{write} on {names}.")
+
+
+def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
+    if any(copy.state == "unknown" and copy.is_replica for copy in copies):
+        return StatusLine(f"No responding node stores {key}.", "warn")
+    if was_stored:
+        return StatusLine(f"{key} is lost: no node stores it any more.", "bad", f"{key} is lost.")
+    return StatusLine(f"No node stores {key} yet.", "muted")
+
+
+def _conflict_caption(key: str, holders: list[NodeCopy], architecture: str) -> StatusLine:
+    branches = {copy.branch: _value_phrase(copy) for copy in holders}
+    values = " or ".join(branches.values())
+    text = f"The nodes disagree: {key} is {values}."
+    if architecture == "masterless":
+        text += f" {'Both' if len(branches) == 2 else 'All'} will be kept."
+    return StatusLine(text, "warn", f"{key} is {values}.")
+
+
+def _lagging_copies(copies: list[NodeCopy]) -> list[NodeCopy]:
+    """Return the replicas that lack the newest value."""
+    behind = [copy for copy in copies if copy.state in ("outdated", "missing", "wiped")]
+    return [copy for copy in behind if copy.is_replica]
+
+
+def _lag_caption(
+    lagging: list[NodeCopy], holders: list[NodeCopy], *, write: str, value: str
+) -> StatusLine:
+    targets = _names(lagging)
+    names = joined(targets)
+    running = [copy for copy in holders if not copy.last_known]
+    keepers = [copy for copy in running if set(copy.hints_for) & set(targets)]
+    if all(copy.state == "wiped" for copy in lagging):
+        first = f"{names} {_verb(lagging, 'was', 'were')} wiped."
+        return StatusLine(f"{first} {write} is still on {joined(_names(running))}.", "warn", first)
+    if not keepers:
+        first = f"{names} {_verb(lagging, 'lacks', 'lack')} {write}"
+        return StatusLine(f"{first}, which is on {joined(_names(running))}.", "warn", f"{first}.")
+    keeper_names = joined(_names(keepers))
+    keeps = f"{keeper_names} {_verb(keepers, 'keeps', 'keep')}"
+    if all(copy.last_known for copy in lagging):
+        second = f"{keeps} it until {names} {_verb(lagging, 'returns', 'return')}."
+    else:
+        second = f"{keeps} it as a hint."
+    return StatusLine(f"{names} missed {write}. {second}", "warn", f"{keeps} {value} for {names}.")
+
+
+def _value_phrase(copy: NodeCopy) -> str:
+    return " and ".join(map(_shortened, copy.values))
+
+
+def _shortened(text: str) -> str:
+    return text if len(text) <= VALUE_CHARS_MAX else f"{text[: VALUE_CHARS_MAX - 1]}…"
+
+
+def _names(copies: list[NodeCopy]) -> list[NodeId]:
+    return [copy.node for copy in copies]
+
+
+def _verb(subjects: list[NodeCopy], singular: str, plural: str) -> str:
+    return singular if len(subjects) == 1 else plural

@@ -1,0 +1,39 @@
+"""The followed key, and what each node was last seen to store for it.
+
+`tui.status.details.key_copies` compares these observations for display.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from cluster.values.members import NodeId
+from cluster.values.versions import ReplicaJson
+
+
+class ObservedCopy(Struct, frozen=True, gc=False):
+    """The latest observation of one node's storage."""
+
+    held: ReplicaJson | None = None
+    """The node's record of the key, or None if the node has never responded."""
+    changed_at: int = 0
+    """The time at which the node was first seen with these versions."""
+    responds: bool = True
+    """False if the latest query failed, so that `held` is only the last known record."""
+    wiped: bool = False
+    """Whether the node's disk was erased, and the node hasn't received the key since."""
+    caught_up_at: int = 0
+    """The time at which the node received these versions, if other nodes had them well before."""
+
+
+class FollowedKey(Struct, frozen=True, gc=False):
+    """The one key whose stored values are observed. `FollowedKey()` means that there is none."""
+
+    key: str = ""
+    copies: dict[NodeId, ObservedCopy] = {}
+    since: int = 0
+    """The time at which the observation of this key began."""
+    replaces: str = ""
+    """The earlier key, if the demo switched because a fault missed all replicas of that key."""
+    was_stored: bool = False
+    """Whether any node has been seen with a value."""
