@@ -136,6 +136,8 @@ class LabOptions(Struct, frozen=True):
     """Whether to start all members of the cluster in `data`, even if they exceed `nodes`."""
     replicas: int | None = None
     """Number of replicas of each key, or None for the stored number or the default."""
+    partitions: int = 0
+    """Number of partitions, or 0 for the default."""
 
 
 class Lab:
@@ -558,6 +560,7 @@ class Lab:
             replicas=self._replicas or replication_factor_for(founders or self.options.nodes),
             log=self.options.log,
             rooms=self.options.rooms,
+            partitions=self.options.partitions,
         )
         return await start_node(start, self._cleanup.register, self._fork_server)
 

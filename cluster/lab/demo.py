@@ -69,6 +69,7 @@ class Demo:
                 data=options.data,
                 architecture=options.architecture,
                 replicas=options.replicas,
+                partitions=options.partitions,
             ),
             self._facts,
             server,

@@ -27,3 +27,5 @@ class DemoOptions(Struct, frozen=True):
     """Number of replicas of each key, or None for the default."""
     pinned_players: bool = False
     """Whether each answer is sent to only one node, as from a player who can reach no other."""
+    partitions: int = 0
+    """Number of partitions, or 0 for the default."""

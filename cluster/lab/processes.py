@@ -149,6 +149,8 @@ class NodeLaunchOptions(Struct, frozen=True):
     """Value of the node's `--log` option."""
     rooms: str = ""
     """Value of the node's `--rooms` option."""
+    partitions: int = 0
+    """Number of partitions, or 0 for the default."""
 
     def command_line(self) -> list[str]:
         """Return the node's command line. The `-P` option prevents Python from importing a
@@ -166,6 +168,8 @@ class NodeLaunchOptions(Struct, frozen=True):
             command += ["--seed", str(self.seed)]
         if self.replicas != RingConfig().replicas:
             command += ["--replicas", str(self.replicas)]
+        if self.partitions:
+            command += ["--partitions", str(self.partitions)]
         if self.log:
             command += ["--log", self.log]
         if self.rooms:

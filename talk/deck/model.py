@@ -279,6 +279,8 @@ class ClusterSpec(Struct, frozen=True):
     """The nodes' timing profile, or None for the backend's own."""
     pinned_players: bool = False
     """Whether each player writes through one node, and never retries on another."""
+    partitions: int = 0
+    """Number of partitions, or 0 for the default."""
 
     def matches(self, other: ClusterSpec) -> bool:
         return replace(self, fresh=other.fresh, line=other.line) == other

@@ -275,6 +275,7 @@ NEEDS: Sequence[Row] = (
         "profile=demo",
         "timing profile; lesson has longer suspicions and keeps dead nodes on the ring",
     ),
+    ("partitions=64", "or 8, 16, 32; with 16 or fewer, the ring names every replica"),
     ("fresh", "start a new cluster even if the running one matches"),
 )
 COMMENTS: Sequence[Row] = (

@@ -161,6 +161,7 @@ class LiveBackend:
             architecture=spec.architecture,
             rooms=spec.rooms,
             pinned_players=spec.pinned_players,
+            partitions=spec.partitions,
         )
         self._demo = demo = Demo(options, on_fact)
         self._need = spec

@@ -109,6 +109,7 @@ class SimulatedBackend:
             architecture=spec.architecture,
             answers_per_s=spec.answers_per_s,
             profile=spec.profile or self.profile,
+            partitions=spec.partitions,
         )
         self._watched = watched = AuditedSimulation(setup)
         watched.players.is_pinned = spec.pinned_players

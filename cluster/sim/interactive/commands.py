@@ -43,6 +43,8 @@ class Setup(Struct, frozen=True, tag="setup"):
     """The nodes' timing profile, or None to choose it by the size of the cluster."""
     replicas: int = 3
     """Number of replicas of each key (N). The default quorums are a majority of them."""
+    partitions: int = 0
+    """Number of partitions, or 0 to choose it by the size of the cluster."""
 
 
 class AdvanceTime(Struct, frozen=True, tag="play"):

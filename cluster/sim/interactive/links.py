@@ -54,6 +54,7 @@ RANGES: Final = {
     "nodes": (3, NODES_MAX),
     "rooms": (0, 40),
     "replicas": (1, 5),
+    "partitions": (4, 64),
     "answers_per_s": (0, 200),
     "duration_us": (0, TIME_MAX_US),
 }

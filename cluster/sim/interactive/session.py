@@ -114,7 +114,9 @@ class InteractiveSim:
         options = options_from_seed(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
-        config = config_for_cluster(setup.nodes, kind, setup.profile, setup.replicas)
+        config = config_for_cluster(
+            setup.nodes, kind, setup.profile, setup.replicas, partitions=setup.partitions
+        )
         self.world = World(setup.seed, config, options.conditions)
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
@@ -344,10 +346,12 @@ def config_for_cluster(
     kind: ArchitectureName = "masterless",
     profile_name: ProfileName | None = None,
     replicas: int = 3,
+    *,
+    partitions: int = 0,
 ) -> Config:
     """Return the node configuration for a simulated cluster of this size."""
     profile = PROFILES[profile_name] if profile_name else DEMO if size < LARGE else LAN
-    partitions = next(count for largest, count in PARTITIONS if size <= largest)
+    partitions = partitions or next(count for largest, count in PARTITIONS if size <= largest)
     observe = ObserveConfig(
         pulse_period_us=250 * MS if size <= 20 else SECOND,
         traced_messages_per_s=max(2, TRACED_PER_S // size),

@@ -50,7 +50,10 @@ from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
 TRIGGERS: Final = ("enter", "key", "after", "at")
-START_OPTIONS: Final = ("nodes", "architecture", "rooms", "answers", "players", "profile")
+START_OPTIONS: Final = (
+    "nodes", "architecture", "rooms", "answers", "players", "profile", "partitions",
+)  # fmt: skip
+PARTITION_COUNTS: Final = ("8", "16", "32", "64")
 PLAYERS: Final = ("roaming", "pinned")
 NODES_MAX: Final = 30
 """Maximum number of nodes on a slide, which is the limit for a local cluster."""
@@ -181,6 +184,11 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
     profile = None
     if "profile" in fields:
         profile = source.parse_keyword(fields["profile"], tuple(PROFILES), line, "profile")
+    partitions = 0
+    if "partitions" in fields:
+        partitions = int(
+            source.parse_keyword(fields["partitions"], PARTITION_COUNTS, line, "partition count")
+        )
     return ClusterSpec(
         nodes=_parse_integer(source, nodes, 1, NODES_MAX, "nodes", line),
         architecture=source.parse_keyword(architecture, ARCHITECTURES, line, "architecture"),
@@ -190,6 +198,7 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
         line=line,
         profile=profile,
         pinned_players=players == "pinned",
+        partitions=partitions,
     )
 
 
