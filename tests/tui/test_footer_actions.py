@@ -13,6 +13,7 @@ from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
+from tui.draw.frame import Button, ClickRegion, Frame
 from tui.fold.fold import fold
 from tui.footer import fit_action_labels, footer_actions
 from tui.keys import KEYS
@@ -20,6 +21,7 @@ from tui.names import ScreenName
 from tui.recording.live_buffer import LiveBuffer
 from tui.recording.playback import PlaybackController
 from tui.scene import Scene
+from tui.screens.chrome.footer import paint_footer
 from tui.view.model import ClusterView
 
 
@@ -50,6 +52,19 @@ def test_footer_fits_and_always_offers_help_and_quit(screen: ScreenName) -> None
         entries = footer(demo(DEAD), width, screen)
         assert len("   ".join(entries)) <= width
         assert [entry[0] for entry in entries[-2:]] == ["?", "q"]
+
+
+@pytest.mark.parametrize("width", [80, 120, 200])
+@pytest.mark.parametrize("notice", ["n4 was killed.", "A long notice. " * 4, "word " * 60])
+def test_a_notice_moves_no_action(width: int, notice: str) -> None:
+    def targets(scene: Scene) -> list[ClickRegion]:
+        frame = Frame(width, 36)
+        paint_footer(frame, scene, "home")
+        return frame.hits
+
+    before, during = targets(demo(DEAD)), targets(replace(demo(DEAD), notice=notice))
+    assert Button("quit") in [hit.target for hit in during]
+    assert all(hit in before for hit in during)
 
 
 def test_no_key_is_bound_twice() -> None:

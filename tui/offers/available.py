@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from tui.commands import PressKey
-from tui.keys import KEYS, footer_label, is_available, undo_fault_command
+from tui.keys import KEYS, controls_simulation, footer_label, is_available, undo_fault_command
 from tui.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
 from tui.offers.data import data_offers, key_offers, quorum_offers
 from tui.offers.faults import cut_offers, node_offers, split_offers
@@ -74,6 +74,10 @@ def _shortcut_offers(
         if action == "undo":
             heals = undo_fault_command(scene) == "reconnect"
             label = "Heal the network" if heals else "Undo the last fault"
+        elif action == "freeze" and not scene.frozen and not controls_simulation(scene):
+            label = (
+                "Freeze the display"  # Beside the faults of a node, "Pause" would seem to be one.
+            )
         offer = Offer(action, label, "cluster", PressKey(action), key.key_label, shortcut=action)
         is_redundant = action == "step_mode" and scene.stepping is not None and screen == "flow"
         if action not in _CLUSTER_ACTIONS or is_redundant:

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import ActiveFault
 from cluster.values.fault_actions import FaultAction
@@ -14,6 +17,9 @@ from tui.offers.model import Offer, OpenSubmenu, ReplaceCuts
 from tui.scene import Scene
 from tui.status.state.system import has_left
 from tui.view.model import ClusterView
+
+SLOW_MS: Final = 500
+"""Delay that the menu adds to a node's packets, in milliseconds."""
 
 
 def node_offers(scene: Scene) -> Iterator[Offer]:
@@ -29,6 +35,7 @@ def node_offers(scene: Scene) -> Iterator[Offer]:
             yield Offer("menu cut", f"Cut a link of {node}…", "node", OpenSubmenu("cut"))
         if _can_split(scene) and not has_left(view, node):
             yield _move_offer(view, node)
+        yield from _typed_fault_offers(scene, node)
     if (stopped := node_to_restart(view, node)) is not None:
         yield from _shortcut_fault(scene, "start", "Restart", stopped)
 
@@ -38,6 +45,22 @@ def _shortcut_fault(scene: Scene, action: Action, verb: str, node: NodeId) -> It
     if is_available(key, scene):
         fault = FaultAction(ORDERS[action], (node,))
         yield Offer(fault.text, f"{verb} {node}", "node", fault, key.key_label, shortcut=action)
+
+
+def _typed_fault_offers(scene: Scene, node: NodeId) -> Iterator[Offer]:
+    """Yield the faults of a running node that have a command, but no keyboard shortcut."""
+    view = scene.view
+    if not is_available(BY_ACTION["add"], scene) or view.nodes[node].process != "running":
+        return
+    active = {fault.kind for fault in view.casebook.lives.faults if fault.subject == node}
+    slow = FaultAction("slow", (node,), amount=SLOW_MS)
+    if "delay" in active:
+        yield Offer(f"slow {node}", f"Stop slowing {node}", "node", replace(slow, amount=0))
+    else:
+        yield Offer(f"slow {node}", f"Slow {node} by {SLOW_MS} ms", "node", slow)
+    yield Offer(f"wipe {node}", f"Wipe the disk of {node}", "node", FaultAction("wipe", (node,)))
+    if "leave" not in active and len(_members(view)) > 1:
+        yield Offer(f"leave {node}", f"Make {node} leave", "node", FaultAction("leave", (node,)))
 
 
 def cut_offers(scene: Scene) -> list[Offer]:

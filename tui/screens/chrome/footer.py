@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import fit, paste_with_click_targets
@@ -17,6 +17,7 @@ from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.chrome.tabs import BAR
 from tui.screens.panels.wrapping import fit_sentence
 from tui.view.format import log_source_label
+from tui.view.text_width import text_width
 
 FooterPart = tuple[str, str, Action | None]
 """A piece of footer text, its colour role, and the action that a click performs."""
@@ -27,12 +28,20 @@ _ESSENTIAL_WIDTH: Final = 29
 """Columns that an event's text leaves free for the shortcuts that return to the live view, open the
 help and quit.
 """
-_HELP_AND_QUIT_WIDTH: Final = 17
-"""Columns that a shortened notice leaves for the keys that open the help and quit."""
 _ARROWS: Final = (
     ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
 )  # fmt: skip
 """The ASCII names of the arrow keys. ">" would be mistaken for the key of that name."""
+
+
+class _PlacedAction(NamedTuple):
+    x: int
+    parts: list[FooterPart]
+    is_essential: bool
+
+    @property
+    def end(self) -> int:
+        return self.x + sum(len(text) for text, _, _ in self.parts)
 
 
 def format_key_label(key_label: str, scene: Scene) -> str:
@@ -51,21 +60,25 @@ def build_footer_parts(scene: Scene, screen: ScreenName, width: int) -> list[Foo
     """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
     margin on each side.
     """
-    return _fit_shortcut_labels(footer_actions(scene, screen), width, scene.glyphs)
-
-
-def _fit_shortcut_labels(
-    actions: Sequence[FooterAction], width: int, glyphs: GlyphSet
-) -> list[FooterPart]:
     parts: list[FooterPart] = []
+    for entry in _place_actions(footer_actions(scene, screen), width, scene.glyphs):
+        parts += [(" " * (_GAP if parts else 1), "", None), *entry.parts]
+    return parts
+
+
+def _place_actions(
+    actions: Sequence[FooterAction], width: int, glyphs: GlyphSet
+) -> list[_PlacedAction]:
+    entries: list[_PlacedAction] = []
     for action, label in fit_action_labels(
         actions, width - 2, _GAP, lambda cap: _replace_arrow_glyphs(cap, glyphs)
     ):
-        parts.append((" " * (_GAP if parts else 1), "", None))
-        parts += _split_key_label(_replace_arrow_glyphs(action.cap, glyphs), action.actions)
+        parts = _split_key_label(_replace_arrow_glyphs(action.cap, glyphs), action.actions)
         single = action.actions[0] if len(action.actions) == 1 else None
         parts.append((f" {label}", "muted", single))
-    return parts
+        x = entries[-1].end + _GAP if entries else 1
+        entries.append(_PlacedAction(x, parts, is_essential=single in ("help", "quit")))
+    return entries
 
 
 def _split_key_label(key_label: str, actions: tuple[Action, ...]) -> list[FooterPart]:
@@ -110,24 +123,36 @@ def paint_footer(
 def _render_footer_row(
     message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet
 ) -> Frame:
-    """Return the footer row. The message gets the space that it needs, and the keyboard shortcuts
-    get the rest.
-
-    A message that is too long for the whole row is shortened enough to leave room for help and quit.
+    """Return the footer row. A message covers some of the actions, but never moves one, because
+    the user may be about to click it.
     """
     frame = Frame(width, 1)
     frame.text(0, 0, " " * width, bg=BAR)
-    x = 0
+    entries = _place_actions(actions, width, glyphs)
     if message:
-        notice, room = f"{SETS[glyphs].here} {message}", width - 2
-        if len(notice) > room and width >= _NARROW:
-            room -= _HELP_AND_QUIT_WIDTH
-        x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
-    parts = _fit_shortcut_labels(actions, width - x - (_GAP if message else 0), glyphs)
-    if message:
-        x = width - 1 - sum(len(text) for text, _, _ in parts)
-    for text, role, action in parts:
-        if action is not None:
-            frame.add_hitbox(x, 0, len(text), 1, Button(action))
-        x = frame.text(x, 0, text, role, bg=BAR, bold=role == "accent")
+        entries = _paint_notice(frame, f"{SETS[glyphs].here} {message}", entries)
+    for entry in entries:
+        x = entry.x
+        for text, role, action in entry.parts:
+            if action is not None:
+                frame.add_hitbox(x, 0, len(text), 1, Button(action))
+            x = frame.text(x, 0, text, role, bg=BAR, bold=role == "accent")
     return frame
+
+
+def _paint_notice(frame: Frame, notice: str, entries: list[_PlacedAction]) -> list[_PlacedAction]:
+    """Draw a notice over the least useful actions, and return the actions that stay visible.
+
+    Help and quit are covered only if that lets the whole notice fit, or if the row is narrow.
+    """
+    length, right = text_width(notice), frame.width - 1
+    essential = [entry for entry in entries if entry.is_essential]
+    if essential and essential[-1].end + _GAP + length > right:
+        before_help = essential[0].x - _GAP
+        needs_whole_row = before_help <= length < right
+        if not needs_whole_row and frame.width >= _NARROW:
+            right = before_help
+    notice = fit_sentence(notice, right - 1)
+    leading = [entry for entry in entries if entry.end + _GAP + text_width(notice) <= right]
+    frame.text(leading[-1].end + _GAP if leading else 1, 0, notice, "notice", bg=BAR)
+    return leading + [entry for entry in entries if entry.x >= right]

@@ -152,9 +152,9 @@ def _matrix_legend(
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
     if any(
-        s.dissent
+        _differs_from_its_side(nodes[name], peer, membership)
         for name in membership.observers
-        for s in membership.opinions_on_netsplit_side_of(name).values()
+        for peer in membership.opinions_on_netsplit_side_of(name)
     ):
         reference = "its side" if membership.network_groups else "majority"
         entries.append((glyphs.differs, "warn", f"differs from {reference}"))
@@ -225,6 +225,14 @@ def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, 
         )
 
 
+def _differs_from_its_side(observer: NodeView, peer: NodeId, membership: MemberViews) -> bool:
+    """Return whether a node disagrees with the nodes that it can reach. An isolated node has none."""
+    if (observer.name,) in membership.network_groups:
+        return False
+    opinions = membership.opinions_on_netsplit_side_of(observer.name)
+    return disagrees_with_majority(observer, opinions[peer])
+
+
 def _peer_state_tile(
     scene: Scene, observer: NodeView, peer: NodeId, membership: MemberViews
 ) -> _Tile:
@@ -234,9 +242,7 @@ def _peer_state_tile(
     if observer.name not in membership.observers:
         symbol = glyphs.left if has_left(observer, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
-    odd = disagrees_with_majority(
-        observer, membership.opinions_on_netsplit_side_of(observer.name)[peer]
-    )
+    odd = _differs_from_its_side(observer, peer, membership)
     belief = observer.beliefs.get(peer)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)

@@ -131,7 +131,7 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
     noticed = chrome((120, 36), line=line, notice="A notice").lines()
     assert noticed[-2] == row
     assert "A notice" in noticed[-1]
-    assert noticed[-1].endswith("q quit")
+    assert "q quit" in noticed[-1]
 
 
 @pytest.mark.wording
