@@ -19,7 +19,7 @@ from talk.learn.state import LessonState, StepOutcome
 from tui.draw.frame import Button, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.offers.model import OFFER_TARGET
-from tui.screens.panels.wrapping import wrap
+from tui.screens.panels.wrapping import wrap, wrap_words
 from tui.view.text_width import text_width
 
 PageCount = int
@@ -46,18 +46,9 @@ def wrap_paragraph(paragraph: Paragraph, width: int) -> list[CardLine]:
                 words[-1].append((part, role))
             else:
                 words.append([(part, role)])
-    lines: list[StyledText] = [[paragraph.marker]]
-    used = indent
-    for word in words:
-        size = sum(text_width(text) for text, _ in word)
-        if used + size > width and used > indent:
-            if word[0][0].isspace():
-                used = width
-                continue
-            lines.append([(" " * indent, "")])
-            used = indent
-        lines[-1] += word
-        used += size
+    first, *rest = wrap_words(words, max(1, width - indent)) or [[]]
+    lines: list[StyledText] = [[paragraph.marker, *first]]
+    lines += [[(" " * indent, ""), *line] for line in rest]
     return [CardLine(line, paragraph.selected, paragraph.answer) for line in lines]
 
 

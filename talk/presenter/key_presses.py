@@ -10,7 +10,8 @@ import re
 from typing import Final
 
 from tui.draw.frame import StyledText
-from tui.view.text_width import clip, text_width
+from tui.screens.panels.wrapping import wrap_words
+from tui.view.text_width import text_width
 
 KEY_ROLE: Final = "key press"
 """The role of a key press in the lines that `wrap_note` returns."""
@@ -42,25 +43,8 @@ def wrap_note(paragraph: str, width: int) -> list[StyledText]:
             words.append((f" {part} ", KEY_ROLE))
         else:
             role = KEY_ROLE if index % 2 else "title"
-            words += [
-                (piece, role) for word in part.split() for piece in _split_long_word(word, width)
-            ]
-    lines: list[StyledText] = []
-    used = width
-    for text, role in words:
-        if used + 1 + text_width(text) > width:
-            lines.append([(text, role)])
-            used = text_width(text)
-        else:
-            lines[-1] += [(" ", ""), (text, role)]
-            used += 1 + text_width(text)
-    return lines
-
-
-def _split_long_word(word: str, width: int) -> list[str]:
-    """Break a word that is wider than `width` cells."""
-    pieces: list[str] = []
-    while word:
-        pieces.append(clip(word, width) or word[0])
-        word = word[len(pieces[-1]) :]
-    return pieces
+            words += [(word, role) for word in part.split()]
+    spaced: list[list[tuple[str, str]]] = []
+    for word in words:
+        spaced += [[word], [(" ", "")]]
+    return list(wrap_words(spaced, max(1, width)))

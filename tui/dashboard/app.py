@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Mapping
-from textwrap import wrap
 from typing import ClassVar, Final
 
 from msgspec.structs import replace
@@ -61,6 +60,7 @@ from tui.offers.available import available_offers
 from tui.offers.model import CANCEL, OFFER_TARGET, LessonCommand, Offer
 from tui.recording.timeline import FactTimeline, has_state_to_draw
 from tui.scene import Scene
+from tui.screens.panels.wrapping import wrap
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.action_menu import MENU_PAGE_TARGET
 from tui.screens.sheets.help import paint_help

@@ -204,16 +204,6 @@ HANDOVER_OVERLAP_US: Final = 50 * MS
 """Overlap between two masters, in microseconds, below which it counts as a normal handover."""
 
 
-def format_percent(fraction: float) -> str:
-    """Format a fraction as a percentage. Only exactly 0 and 1 appear as 0 % and 100 %, so 0.9999
-    becomes "99.9 %".
-    """
-    value = 100 * fraction
-    if 0 < value < 100:
-        value = min(max(value, 0.1), 99.9)
-    return f"{value:.1f} %" if 0 < value < 100 else f"{value:.0f} %"
-
-
 def format_duration(us: int) -> str:
     """Format a duration in seconds, or in milliseconds if it would otherwise round to zero."""
     return f"{us / MS:.0f} ms" if MS <= us < HANDOVER_OVERLAP_US else f"{us / SECOND:.1f} s"

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from cluster.analysis.percentages import format_percent
 from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
     NodeRequestCounts,
     format_duration,
-    format_percent,
 )
 from cluster.experiments.compare.schedules import SchedulePlan
 
@@ -21,7 +21,7 @@ def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
     parts = [*_describe_losses(result), _describe_availability(result, plan)]
     parts += _describe_anomalies(result)
     if result.moved.replicas_moved:
-        parts.append(f"moved {format_percent(result.moved_replicas_fraction)} of all replicas")
+        parts.append(f"moved {format_percent(result.moved_replicas_fraction, 1)} of all replicas")
     if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
     if result.settled_us is None:
@@ -73,7 +73,7 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
         alive = sum(1 for counts in result.asked if counts.tried)
         return f"served no requests for {span} with {alive} nodes alive"
     unserved = [counts.node for counts in result.asked if counts.tried and not counts.ok]
-    description = f"served {format_percent(share)} during the {span} fault"
+    description = f"served {format_percent(share, 1)} during the {span} fault"
     if unserved:
         description += f", none on {' '.join(unserved)}"
     elif plan.name == "split-2-3" and both_sides_accepted_writes(result.asked, plan):

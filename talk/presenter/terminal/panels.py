@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from textwrap import wrap
 from typing import Final
 
 from msgspec import Struct
@@ -23,6 +22,7 @@ from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
 from tui.draw.frame import Frame, NextRow, StyledText
 from tui.draw.panel import fit
 from tui.glyphs import GlyphSet
+from tui.screens.panels.wrapping import wrap
 from tui.view.format import counted, format_stopwatch
 from tui.view.text_width import text_width
 

@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from talk.deck.model import Style, StyledRun
 from tui.draw.frame import CellStyle, Frame, NextRow, intern_style
-from tui.view.text_width import clip, text_width
+from tui.screens.panels.wrapping import split_spans, wrap_words
+from tui.view.text_width import text_width
 
 
 class Span(NamedTuple):
@@ -70,20 +71,17 @@ def wrap(
 
     A word that is wider than `width` is broken, as is text in a script without spaces.
     """
-    width = max(WRAP_MIN, width)
-    wrapped: list[Line] = []
-    line: Line = []
+    spaced: list[Line] = []
     for word in _split_words(lines, base_style):
-        if line and line_width(line) + 1 + line_width(word) <= width:
-            space = word[0].ink if word[0].ink == line[-1].ink else base_style
-            line += [Span(" ", space), *word]
-            continue
-        wrapped += [line] if line else []
-        line = word
-        while line_width(line) > width:
-            head, line = split_at_width(line, width)
-            wrapped.append(head)
-    return [*wrapped, line] if line else wrapped
+        if spaced:
+            ink = word[0].ink if word[0].ink == spaced[-1][-1].ink else base_style
+            spaced.append([Span(" ", ink)])
+        spaced.append(word)
+    return [_to_line(spans) for spans in wrap_words(spaced, max(WRAP_MIN, width))]
+
+
+def _to_line(spans: Iterable[tuple[str, CellStyle]]) -> Line:
+    return [Span(text, ink) for text, ink in spans]
 
 
 def wrap_balanced(
@@ -121,13 +119,8 @@ def _split_words(lines: Iterable[Sequence[StyledRun]], base_style: CellStyle) ->
 
 def split_at_width(line: Line, width: int) -> tuple[Line, Line]:
     """Split a line into the longest part that fits in `width`, and the rest."""
-    for index, span in enumerate(line):
-        if text_width(span.text) > width:
-            head = clip(span.text, width)
-            rest = Span(span.text[len(head) :], span.ink)
-            return [*line[:index], Span(head, span.ink)], [rest, *line[index + 1 :]]
-        width -= text_width(span.text)
-    return line, []
+    head, rest = split_spans(line, width)
+    return _to_line(head), _to_line(rest)
 
 
 def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) -> NextRow:

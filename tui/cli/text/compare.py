@@ -13,13 +13,13 @@ from typing import Any, Final
 import msgspec
 
 from cluster.analysis.availability import OutcomeCounts
+from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     all_safety_violations,
     format_duration,
-    format_percent,
 )
 from cluster.experiments.pairs.model import (
     BOUNDS,
@@ -133,13 +133,13 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
         lost,
         f"{measures.stale_count:,}",
         format_duration(measures.dual_master_us) if result.reigns else "-",
-        format_percent(result.moved_replicas_fraction),
+        format_percent(result.moved_replicas_fraction, 1),
         result.single.answer,
     )
 
 
 def format_success_rate(bucket: OutcomeCounts) -> str:
-    return "-" if bucket.success_rate is None else format_percent(bucket.success_rate)
+    return "-" if bucket.success_rate is None else format_percent(bucket.success_rate, 1)
 
 
 def availability_chart(

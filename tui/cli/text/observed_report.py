@@ -10,13 +10,13 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.state.observed import (
     NOT_INSPECTED,
     format_count,
     list_named_processes,
-    percent,
     plural,
     ring_agreement_text,
     ring_availability,
@@ -146,11 +146,11 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
         ring_agreement_text(ring) if state.is_known else NOT_INSPECTED,
     ]
     if layout.quorum and state.critical.ranges:
-        parts.append(f"{percent(state.critical.fraction)} below {terms.quorum}")
+        parts.append(f"{format_percent(state.critical.fraction)} below {terms.quorum}")
     if state.unserved.ranges:
-        parts.append(f"{percent(state.unserved.fraction)} with no {terms.replica} up")
+        parts.append(f"{format_percent(state.unserved.fraction)} with no {terms.replica} up")
     if state.degraded.ranges:
-        parts.append(f"{percent(state.degraded.fraction)} with {plural(terms.replica)} down")
+        parts.append(f"{format_percent(state.degraded.fraction)} with {plural(terms.replica)} down")
     if state.side and len(parts) > 2:
         parts[-1] += f" in the worst view ({joined(state.side)})"
     if outdated := outdated_replicas(view).keys() & layout.members:

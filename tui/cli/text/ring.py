@@ -8,6 +8,7 @@ from typing import Any
 
 from msgspec.structs import asdict
 
+from cluster.analysis.percentages import format_percent
 from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing
@@ -24,7 +25,6 @@ from tui.status.state.coverage import (
 from tui.status.state.observed import (
     format_position,
     invalid_key_reason,
-    percent,
     place_key,
     plural,
     range_bounds,
@@ -100,13 +100,13 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
         counts = range_counts_by_node(layout)
         rows = [["member", "owns", plural(layout.terms.range), "view of the ring"]]
         for member in dict.fromkeys((*layout.members, *status.differences, *ring.missing_on)):
-            share = percent(status.shares.get(member, 0.0), 1)
+            share = format_percent(status.shares.get(member, 0.0), 1)
             if member in ring.missing_on:
                 own_view = f"no such {layout.terms.ring}"
             elif member in ring.opinions[0].observers or member not in status.differences:
                 own_view = "agrees" if member in status.differences else "-"
             else:
-                own_view = f"{percent(status.differences[member])} differs"
+                own_view = f"{format_percent(status.differences[member])} differs"
             rows.append([member, share, str(counts.get(member, 0)), own_view])
         lines += format_table(rows)
         if name is not None:

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.percentages import format_percent
 from cluster.client.routing import silence_causes
 from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
@@ -200,7 +201,7 @@ def _node_rows(report: Status) -> list[list[str]]:
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
     for node in report.nodes:
         state = "cut off" if node.cut_off else NO_REPLY if node.stuck else node.state
-        share = None if node.share is None else f"{100 * node.share:.1f}%"
+        share = None if node.share is None else format_percent(node.share, 1)
         role = _format_master(node.rule) if has_master else share
         keys = None if not node.keys and node.name in unchecked else node.keys
         views = _format_peer_views(node, report.state_names)

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.cassandra.liveness import PAUSE_US
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, replicas_of_unavailable_ranges
 from tui.engines.cassandra.replies import HIBERNATING, REMOVING, STOPPED
-from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, format_percent
+from tui.engines.cassandra.state import ClusterState, KeyspaceGroup
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
 from tui.engines.grouping import group_pairs, sort_nodes

@@ -6,12 +6,13 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import to_epoch_us
-from tui.engines.cassandra.state import ClusterState, format_percent
+from tui.engines.cassandra.state import ClusterState
 from tui.engines.findings import CandidateFinding
 from tui.engines.grouping import group_pairs, sort_nodes
 from tui.view.format import counted, duration, joined, with_verb

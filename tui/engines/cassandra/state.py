@@ -263,12 +263,3 @@ def _group_into_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeI
 
 def _generation_and_heartbeat(row: GossipRow) -> tuple[int, int]:
     return row.generation or 0, row.heartbeat or 0
-
-
-def format_percent(fraction: float) -> str:
-    """Format a fraction of the ring as a percentage. A fraction between 0 and 1 is never rounded to
-    0% or 100%.
-    """
-    if fraction < 0.01:
-        return "less than 1%"
-    return f"{100 if fraction > 1 - 1e-12 else min(99, round(100 * fraction))}%"

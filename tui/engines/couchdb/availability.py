@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from tui.engines.couchdb.cluster_state import AbsenceReason, ClusterState
@@ -60,8 +61,7 @@ class ReplicaShortage(NamedTuple):
     @property
     def percent_text(self) -> str:
         """A phrase such as "50% of database shop". A part is never rounded to 0% or 100%."""
-        percent = 100 if self.fraction == 1 else min(99, round(100 * self.fraction))
-        return f"{percent or '<1'}% of database {self.rings[0]}"
+        return f"{format_percent(self.fraction)} of database {self.rings[0]}"
 
     @property
     def affected_data_text(self) -> str:

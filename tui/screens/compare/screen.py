@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.percentages import format_percent
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
@@ -19,7 +20,6 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     format_duration,
-    format_percent,
 )
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, NextColumn, StyledSpan, StyledText
@@ -344,13 +344,16 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
     lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
     both = measures.dual_master_us
     return [
-        ("–" if share is None else format_percent(share), "" if share and share > 0.99 else "warn"),
+        (
+            "–" if share is None else format_percent(share, 1),
+            "" if share and share > 0.99 else "warn",
+        ),
         (format_duration(measures.longest_outage.duration_us), ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
         (format_duration(both) if row.reigns else "–", "bad" if both else ""),
         (
-            format_percent(row.moved_replicas_fraction),
+            format_percent(row.moved_replicas_fraction, 1),
             "warn" if row.moved_replicas_fraction > 0.5 else "",
         ),
     ]

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.cluster_diagram import KEY_MARK, Arrow, ClusterDiagram, RingMarker
@@ -52,7 +53,6 @@ from tui.status.state.observed import (
     format_range,
     invalid_key_reason,
     out_of_service_nodes,
-    percent,
     place_key,
     plural,
     range_bounds,
@@ -253,7 +253,7 @@ def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability)
         return [NOT_INSPECTED], "muted"
     side = netsplit_side_label(scene, state.side)
     if state.critical.ranges:
-        share = f"{glyphs.dead} {percent(state.critical.fraction)}"
+        share = f"{glyphs.dead} {format_percent(state.critical.fraction)}"
         is_unserved = state.unserved.ranges == state.critical.ranges
         text = f"{share} unavailable" if is_unserved else f"{share} below {terms.quorum}"
         return [f"{text} {side}".rstrip(), f"{share} {side}" if side else text, share], "bad"
@@ -263,7 +263,7 @@ def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability)
             f"{glyphs.differs} differs",
         ], "warn"
     if state.degraded.ranges:
-        share = f"{glyphs.suspect} {percent(state.degraded.fraction)}"
+        share = f"{glyphs.suspect} {format_percent(state.degraded.fraction)}"
         text = f"{share} with {plural(terms.replica)} down"
         return [f"{text} {side}".rstrip(), text, f"{share} lacks a {terms.replica}", share], "warn"
     if outdated := outdated_status(scene, ring.layout.members):
@@ -320,7 +320,7 @@ def _build_ring_drawing(
 
     def annotate_node_box(node: NodeBox) -> NodeBox:
         if not nodes.states.keys().isdisjoint(owned):
-            node = node._replace(share=percent(owned.get(NodeId(node.name), 0.0)))
+            node = node._replace(share=format_percent(owned.get(NodeId(node.name), 0.0)))
         if node.name in idle and node.condition == "up":
             node = node._replace(condition="doubtful")
         if marked is not None and node.name in marked.owners and node.condition != "down":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
 from tui.draw.frame import ColourRole, Frame, StyledSpan
@@ -18,7 +19,6 @@ from tui.screens.observed.table import Column, paint_table
 from tui.status.state.observed import (
     format_position,
     format_range,
-    percent,
     plural,
     range_severity_level,
     ring_name,
@@ -80,7 +80,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         Column("  range" if layout.hex_digits else "  last position", [*map(range_name_cell, shown)]),
         Column(plural(terms.replica), [(owners_text(scene, owners_of(layout, i), state.down), "") for i in shown]),
         Column("up", [*map(live_owners_cell, shown)]),
-        Column("share", [(percent(lengths[i] / ring_size(layout), 1), "muted") for i in shown], True),
+        Column("share", [(format_percent(lengths[i] / ring_size(layout), 1), "muted") for i in shown], True),
     ]  # fmt: skip
     if shown:
         paint_table(frame, inner, columns, shrink_first_column=False)
@@ -99,7 +99,7 @@ def paint_node_rings_panel(frame: Frame, scene: Scene, box: Box, name: NodeId) -
     layouts = [ring.layout for ring in shown]
     x = paint_table(frame, inner, [
         Column(terms.ring, [(title, "title") for title in titles]),
-        Column("owns", [(percent(ownership_fractions(each).get(name, 0.0), 1), "") for each in layouts], True),
+        Column("owns", [(format_percent(ownership_fractions(each).get(name, 0.0), 1), "") for each in layouts], True),
         Column(plural(terms.range), [(f"{range_counts_by_node(each).get(name, 0):,} of {len(each.ends):,}", "") for each in layouts], True),
     ])  # fmt: skip
     if (width := inner.right - x) < 12:

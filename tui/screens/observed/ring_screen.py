@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.frame import Frame, StyledSpan
@@ -33,7 +34,6 @@ from tui.status.state.observed import (
     format_range,
     invalid_key_reason,
     out_of_service_nodes,
-    percent,
     plural,
     ring_agreement_text,
     ring_name,
@@ -122,7 +122,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     labels = node_labels(tuple(everyone), max(12, inner.width // 4))
     x = paint_table(frame, inner, [
         Column("member", [(labels[n], node_name_colour(scene, n)) for n in names]),
-        Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
+        Column("owns", [(format_percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
         Column(f"state {netsplit_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
         Column("its own ring", [_ring_agreement_cell(scene, ring, name) for name in names]),
@@ -159,7 +159,7 @@ def _ring_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> Styl
     if opinion is ring.opinions[0]:
         return "same", "muted"
     fraction = fraction_with_different_owners(ring.layout, opinion.layout)
-    what = f"{percent(fraction)} differs" if fraction else "same owners"
+    what = f"{format_percent(fraction)} differs" if fraction else "same owners"
     return f"{SETS[scene.glyphs].differs} {what}", "warn"
 
 
@@ -208,7 +208,7 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
         paint_paragraphs(frame, inner, [(text, "muted"), (rule, "muted")])
         return
     state = current_availability(scene, layout)
-    share = percent(range_lengths(layout)[marked.range] / ring_size(layout), 1)
+    share = format_percent(range_lengths(layout)[marked.range] / ring_size(layout), 1)
     live = state.live[marked.range]
     labels = node_labels((*layout.members,), max(6, inner.width // max(1, layout.replicas) - 8))
     absent = " (unreachable)" if state.side else " (down)"
@@ -267,7 +267,7 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, selected: ObservedRin
 def _ring_footnotes(ring: ObservedRing) -> list[StyledSpan]:
     terms, notes = ring.layout.terms, list[StyledSpan]()
     for opinion in ring.opinions[1:]:
-        share = percent(fraction_with_different_owners(ring.layout, opinion.layout))
+        share = format_percent(fraction_with_different_owners(ring.layout, opinion.layout))
         members = counted(len(opinion.layout.members), "member")
         text = f"On {joined(opinion.observers)}, this {terms.ring} has {members}"
         notes.append((f"{text}, and {share} of it has other {plural(terms.replica)}.", "warn"))

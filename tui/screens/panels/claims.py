@@ -10,6 +10,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
+from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
@@ -147,11 +148,6 @@ def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:
     )
 
 
-def _format_percent(fraction: float) -> str:
-    """Format a share as a percentage that is never rounded up to 100."""
-    return "99.9%" if 0.999 < fraction < 1 else f"{fraction:.1%}"
-
-
 def _check_availability(scene: Scene) -> GuaranteeResult | None:
     """Report the cluster's availability so far. The calculation is the same one that the `compare`
     command uses for a finished run.
@@ -159,15 +155,13 @@ def _check_availability(scene: Scene) -> GuaranteeResult | None:
     load = scene.view.load
     if load is None or load.answered < 0:
         return None
-    share = _format_percent(load.answered)
+    share = format_percent(load.answered, 1)
     text = f"{share} served after retries"
     refused = success_rate_if_low(scene.view, scene.now)
     if refused is not None:
-        recent = (
-            f"{_format_percent(refused.answered / refused.tried)} in the last {SPAN_US // SECOND} s"
-        )
+        recent = f"{format_percent(refused.answered / refused.tried, 1)} in the last {SPAN_US // SECOND} s"
         current = current_success_rate(scene.view)
-        latest = f"now {_format_percent(current.answered / current.tried)}" if current else recent
+        latest = f"now {format_percent(current.answered / current.tried, 1)}" if current else recent
         return GuaranteeResult("no", text, recent, f"{share} served, {latest}")
     outage = max(load.outage_us, load.unwritten_us)
     short = outage <= OUTAGE_BOUND_US

@@ -33,6 +33,7 @@ from tui.status.state.placement import (
 from tui.status.state.system import engine_info
 from tui.view.format import abbreviate_names, common_prefix_length
 from tui.view.memo import IdentityCache
+from tui.view.text_width import fitting_suffix, text_width
 
 _CONDITIONS: Final[dict[StateName, Condition]] = {
     "alive": "up",
@@ -249,8 +250,8 @@ def node_initials(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
 
 def shorten(text: str, width: int) -> str:
     """Shorten a key or a name that a user chose. Its end is kept, because keys share prefixes."""
-    if len(text) <= width:
+    if text_width(text) <= width:
         return text
-    end = text[len(text) - max(0, width - 1) :]
+    end = fitting_suffix(text, max(0, width - 1))
     slash = end.find("/", 0, len(end) // 2)
     return f"…{end[max(0, slash) :]}"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from tui.draw.panel import fit
-from tui.view.text_width import is_narrow, text_width, to_cells
+from tui.view.text_width import clip, is_narrow, text_width, to_cells
 
 T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
@@ -52,6 +52,56 @@ def _wrap_wide_characters(
     # One column is kept free for a wide character whose second half falls on the next line.
     lines = wrap(masked, max(1, width - 1), max_lines=max_lines, placeholder=placeholder)
     return [re.sub(_FILLER, lambda _: next(hidden), line) for line in lines]
+
+
+def wrap_words(words: Iterable[Sequence[tuple[str, T]]], width: int) -> list[list[tuple[str, T]]]:
+    """Wrap styled text to `width` cells.
+
+    Each word is a sequence of (text, style) spans. The spaces between words are words too, and they
+    are dropped at a line break. A word that is wider than `width` is broken, as is text in a script
+    without spaces.
+    """
+    lines: list[list[tuple[str, T]]] = []
+    line: list[tuple[str, T]] = []
+    gap: list[tuple[str, T]] = []
+    for word in words:
+        if all(text.isspace() for text, _ in word):
+            gap += word
+            continue
+        if line and _spans_width([*line, *gap, *word]) > width:
+            lines.append(line)
+            line, gap = [], []
+        line += [*gap, *word]
+        gap = []
+        while _spans_width(line) > width:
+            head, line = split_spans(line, width)
+            lines.append(head)
+    if line:
+        lines.append(line)
+    return lines
+
+
+def _spans_width(spans: Sequence[tuple[str, T]]) -> int:
+    return sum(text_width(text) for text, _ in spans)
+
+
+def split_spans(
+    spans: Sequence[tuple[str, T]], width: int
+) -> tuple[list[tuple[str, T]], list[tuple[str, T]]]:
+    """Split styled text into the longest part that fits in `width` cells, and the rest. The first
+    part has at least one character, so that repeated splitting ends.
+    """
+    for index, (text, style) in enumerate(spans):
+        if text_width(text) > width:
+            head = clip(text, max(0, width))
+            if not head and not index:
+                head = text[:1]
+            rest = list(spans[index + 1 :])
+            if head != text:
+                rest.insert(0, (text[len(head) :], style))
+            return [*spans[:index], (head, style)], rest
+        width -= text_width(text)
+    return list(spans), []
 
 
 def wrap_items(items: list[T], width_of: Callable[[T], int], width: int, gap: int) -> list[list[T]]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
@@ -19,7 +20,7 @@ from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import read_back_result
 from tui.status.state.hosts import host_risks, node_locations
 from tui.status.state.masters import architecture_of
-from tui.status.state.observed import format_count, percent, skipped_text
+from tui.status.state.observed import format_count, skipped_text
 from tui.status.state.requirements import UnmetRequirement, fault_tolerance, replicas_in_state
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
@@ -130,7 +131,7 @@ def shortfall_text(shortfall: UnmetRequirement) -> str:
     if requirement.ring is None or ranges is None or fraction is None:
         return requirement.subject
     extent = format_count(ranges, requirement.ring.terms.range)
-    return f"{requirement.subject} ({extent}, {percent(fraction)} of the ring)"
+    return f"{requirement.subject} ({extent}, {format_percent(fraction)} of the ring)"
 
 
 def unmet_requirement_alarm(evidence: Evidence) -> Finding | None:

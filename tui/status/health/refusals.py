@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.analysis.percentages import format_percent
 from tui.status.state.coverage import MIN_SUCCESS_RATE
 from tui.view.model import ClusterView, OperationOutcomeCounts
 
@@ -24,7 +25,7 @@ class SuccessRate(NamedTuple):
     answered: int
 
     def __str__(self) -> str:
-        return f"{100 * self.answered // self.tried} %"
+        return format_percent(self.answered / self.tried)
 
 
 def _success_rate(counts: Sequence[OperationOutcomeCounts]) -> SuccessRate:

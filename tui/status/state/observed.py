@@ -45,17 +45,6 @@ def format_count(count: int, noun: str) -> str:
     return counted(count, noun, plural(noun))
 
 
-def percent(fraction: float, digits: int = 0) -> str:
-    """Format a fraction as a percentage.
-
-    A value strictly between 0 and 1 is never rounded to 0% or to 100%.
-    """
-    step = 10**-digits
-    if 0 < 100 * fraction < step:
-        return f"<{step:g}%"
-    return f"{min(100 * fraction, 100 - step) if fraction < 1 else 100:.{digits}f}%"
-
-
 def skipped_text(check: SkippedCheck, *, brief: bool = False) -> str:
     """Describe a check that couldn't be performed.
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tui.screens.panels.wrapping import fit_sentence, wrap
+from tui.screens.panels.ring_state import shorten
+from tui.screens.panels.wrapping import fit_sentence, wrap, wrap_words
+from tui.view.text_width import text_width
 
 
 @pytest.mark.parametrize("width", range(10, 40))
@@ -20,3 +22,15 @@ def test_a_long_word_is_shortened_before_the_end_of_the_sentence() -> None:
     assert len(text) <= 50
     assert text.startswith("Unknown node xx")
     assert text.endswith("xx. Use n1.")
+
+
+@pytest.mark.parametrize("width", [2, 7, 20])
+def test_styled_text_without_spaces_is_wrapped_by_cells(width: int) -> None:
+    text = "日本語の長い文章" * 4
+    lines = wrap_words([[("a", "title")], [(" ", "")], [(text, "code"), ("!", "")]], width)
+    assert max(text_width("".join(part for part, _ in line)) for line in lines) <= width
+    assert "".join(part for line in lines for part, role in line if role == "code") == text
+
+
+def test_shortened_key_fits_its_cells() -> None:
+    assert text_width(shorten("日本語の長い文章" * 4, 20)) <= 20

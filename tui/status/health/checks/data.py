@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
@@ -13,7 +14,7 @@ from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
 from tui.status.state.losses import has_forgotten, permanent_losses
-from tui.status.state.observed import percent, ring_availability, ring_title
+from tui.status.state.observed import ring_availability, ring_title
 from tui.status.state.system import traits_of
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 
@@ -276,7 +277,7 @@ def _transferring_and_overdue_partitions(assessment: Assessment) -> tuple[set[in
 
 
 def _share_of_keys(partitions: int, ring: RingTable) -> str:
-    return f"About {max(1, round(100 * partitions / ring.partitions))} % of keys"
+    return f"About {format_percent(partitions / ring.partitions)} of keys"
 
 
 def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
@@ -289,6 +290,6 @@ def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
     if not state.critical.ranges:
         return
     missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
-    impact = f"{percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
+    impact = f"{format_percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
     nodes = sorted_nodes(state.down)
     yield Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.checks.data import COPYING_US, check_availability
@@ -43,7 +44,7 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
     if share > 0.5:
         text = f"Most reads and writes fail at {joined(names)}"
     else:
-        text = f"{100 * share:.0f} % of recent reads and writes failed at {joined(names)}"
+        text = f"{format_percent(share)} of recent reads and writes failed at {joined(names)}"
     yield Finding("queries-refused", text, nodes=names, subcode="operations-fail")
 
 

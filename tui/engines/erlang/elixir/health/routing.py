@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
@@ -52,7 +53,7 @@ def _check_pool_sizes(
     sizes = len(pubsubs[sender].pool), len(pubsubs[receiver].pool)
     return Finding(
         "views-differ",
-        f"{_format_percent(worst)} of the {name} broadcasts from {sender} miss {joined(receivers)}",
+        f"{format_percent(worst)} of the {name} broadcasts from {sender} miss {joined(receivers)}",
         f"pool_size is {sizes[0]} on {sender} and {sizes[1]} on {receiver}",
         tuple(sorted({node for pair in lost for node in pair})),
         next_step="set the same pool_size on every node",
@@ -162,7 +163,7 @@ def _check_inspectors_not_in_ring(
     table = f"{RING_PREFIX}Elixir.{ring_name}"
     table = table if table in states[node].registered else f"{RING_PREFIX}{ring_name}"
     calls = "; ".join(format_remove_node_call(table, member) for member in members)
-    fraction = _format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
+    fraction = format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
     return Finding(
         "queries-refused",
         f"Ring {ring_name} routes {fraction} of its keys to {joined(members)}",
@@ -190,7 +191,7 @@ def _check_ring_agreement(
         cause = f"the ring on {odd} lacks {joined(missing)}"
     elif extra := sorted({*rings[odd].members} - {*rings[usual].members}):
         cause = f"the ring on {odd} also has {joined(extra)}"
-    fraction = _format_percent(fraction_with_different_owners(rings[odd], rings[usual]))
+    fraction = format_percent(fraction_with_different_owners(rings[odd], rings[usual]))
     return Finding(
         "owners-disagree",
         f"{odd} routes {fraction} of the keys of ring {name} differently from {joined(others)}",
@@ -216,7 +217,7 @@ def _check_ring_owners(
             if not member.startswith(INSPECTOR_PREFIXES)
         ]
         if absent:
-            fraction = _format_percent(sum(map(ownership_fractions(layout).__getitem__, absent)))
+            fraction = format_percent(sum(map(ownership_fractions(layout).__getitem__, absent)))
             is_hidden = states[node].hidden.issuperset(absent)
             subject = f"{absent[0]} is" if len(absent) == 1 else "those nodes are"
             pronoun = "it" if len(absent) == 1 else "them"
@@ -233,7 +234,3 @@ def _check_ring_owners(
                 link="ring",
             )
     return None
-
-
-def _format_percent(fraction: float) -> str:
-    return f"{fraction:.0%}" if fraction >= 0.01 else "under 1%"
