@@ -28,6 +28,7 @@ from cluster.client.forking import disable_after_fork
 from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
+from cluster.runtime.child_start import start_child
 from cluster.runtime.process import (
     READY_WITHIN_S,
     ChildProcess,
@@ -283,7 +284,7 @@ async def start_node(
     command = [*launch.command_line(), "--json-errors"]
     process = await server.start(command, LINE_BYTES_MAX) if server is not None else None
     if process is None:
-        process = await asyncio.create_subprocess_exec(
+        process = await start_child(
             *command,
             stdin=PIPE,
             stdout=PIPE,

@@ -22,6 +22,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.lab.processes import CleanupProcess
+from cluster.runtime.child_start import start_child
 from cluster.runtime.process import send_signal
 from talk.pictures.beam import BeamStatus, DetectionDelay
 from talk.stage.beam.cluster import UP_WITHIN_S, BeamError
@@ -131,7 +132,7 @@ class Beam:
                 *("+S", "1:1", "-eval", " ".join(SCRIPT.split())),
             ]
         for name, command in commands.items():
-            self._processes[name] = process = await asyncio.create_subprocess_exec(
+            self._processes[name] = process = await start_child(
                 *command, stdin=PIPE, stdout=PIPE, stderr=DEVNULL, env=env, start_new_session=True
             )
             cleanup.register(process.pid)

@@ -29,6 +29,7 @@ from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
 from cluster.input_limits import parse_json
+from cluster.runtime.child_start import start_child
 from cluster.runtime.process import kill_child
 from tui.keys import BY_ACTION
 from tui.names import SCREEN_TITLES, TAB_DIGITS
@@ -91,16 +92,18 @@ class ViewerProcess(AppService):
         """Start the viewer process without a shell, and pass it only the socket to the dashboard."""
         descriptors = () if self.feed is None else (self.feed.fileno(),)
         options_json = msgspec.json.encode(self.watch).decode()
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", "tui.web.viewer", options_json),
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-            env={**self._build_environment(width, height), "TEXTUAL_FPS": "30"},
-            pass_fds=descriptors,
-        )
-        if self.feed is not None:
-            self.feed.close()
+        try:
+            process = await start_child(
+                *(sys.executable, "-P", "-m", "tui.web.viewer", options_json),
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.PIPE,
+                env={**self._build_environment(width, height), "TEXTUAL_FPS": "30"},
+                pass_fds=descriptors,
+            )
+        finally:
+            if self.feed is not None:
+                self.feed.close()
         self._process, self._stdin = process, process.stdin
         return process
 
