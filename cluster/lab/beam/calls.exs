@@ -17,11 +17,11 @@ defmodule Masterless.Calls do
 
     receive do
       {^pid, reply} -> reply
-      {:DOWN, ^monitor, _, _, reason} -> {:unknown, describe(:exit, reason, [])}
+      {:DOWN, ^monitor, _, _, reason} -> {exit_status(reason), describe(:exit, reason, [])}
     after
       timeout_ms ->
         Process.exit(pid, :kill)
-        {:unknown, "did not return in #{div(timeout_ms, 1000)} s"}
+        {:timeout, "did not return in #{div(timeout_ms, 1000)} s"}
     end
   end
 
@@ -29,7 +29,7 @@ defmodule Masterless.Calls do
     case Workload.write(String.to_integer(id)) do
       :ok -> {:ok, ""}
       {:ok, _} -> {:ok, ""}
-      {:error, :timeout} = other -> {:unknown, returned(other)}
+      {:error, :timeout} = other -> {:timeout, returned(other)}
       other -> {:error, returned(other)}
     end
   end
@@ -38,6 +38,14 @@ defmodule Masterless.Calls do
     case Workload.read(String.to_integer(id)) do
       true -> {:ok, ""}
       false -> {:absent, ""}
+      {:error, :timeout} = other -> {:timeout, returned(other)}
+      other -> {:error, returned(other)}
+    end
+  end
+
+  def invariant do
+    case Workload.masterless_invariant() do
+      :ok -> {:ok, ""}
       other -> {:error, returned(other)}
     end
   end
@@ -99,9 +107,14 @@ defmodule Masterless.Calls do
   defp apply_safely(module, function, arguments) do
     apply(module, function, arguments)
   catch
-    :exit, reason -> {:unknown, describe(:exit, reason, __STACKTRACE__)}
+    :exit, reason -> {exit_status(reason), describe(:exit, reason, __STACKTRACE__)}
     kind, reason -> {:error, describe(kind, reason, __STACKTRACE__)}
   end
+
+  # `GenServer.call` exits with `{:timeout, call}`, which each caller in a chain wraps again.
+  defp exit_status(:timeout), do: :timeout
+  defp exit_status({reason, _call}), do: exit_status(reason)
+  defp exit_status(_reason), do: :unknown
 
   # The second line of the text is the number of the workload's line that failed, if it is known.
   # The third line is the first line without the application's values.

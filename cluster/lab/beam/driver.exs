@@ -30,13 +30,14 @@ defmodule Masterless.Driver do
       :erpc.call(node, Calls, :isolated, [module, function, arguments, timeout_ms], timeout_ms)
     end
   catch
-    :error, {:erpc, :timeout} -> {:unknown, "did not return in #{div(timeout_ms, 1000)} s"}
+    :error, {:erpc, :timeout} -> {:timeout, "did not return in #{div(timeout_ms, 1000)} s"}
     _kind, _reason -> {:unknown, "lost its connection to the node"}
   end
 
   defp function_for("load"), do: {Calls, :load}
   defp function_for("write"), do: {Calls, :write}
   defp function_for("read"), do: {Calls, :read}
+  defp function_for("invariant"), do: {Calls, :invariant}
   defp function_for("peers"), do: {Calls, :peers}
   defp function_for("watch"), do: {Watcher, :start}
   defp function_for("events"), do: {Watcher, :take_events}

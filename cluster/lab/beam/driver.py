@@ -23,7 +23,9 @@ CALL_TIMEOUT_S: Final = 5
 SETUP_TIMEOUT_S: Final = 60
 _SCRIPT: Final = Path(__file__).with_name("driver.exs")
 
-Command = Literal["install", "load", "write", "read", "peers", "watch", "events", "children"]
+Command = Literal[
+    "install", "load", "write", "read", "invariant", "peers", "watch", "events", "children"
+]
 Status = Literal["ok", "absent", "error", "unknown"]
 """The outcome of a call. It is unknown after a timeout, an exit or a lost connection."""
 
@@ -31,6 +33,8 @@ Status = Literal["ok", "absent", "error", "unknown"]
 class Reply(Struct, frozen=True):
     status: Status
     text: str = ""
+    timed_out: bool = False
+    """Whether the outcome is unknown because the application didn't respond in time."""
 
 
 class Driver:
@@ -108,7 +112,7 @@ class Driver:
             async with asyncio.timeout(timeout_s + 1):
                 return await reply
         except TimeoutError:
-            return Reply("unknown", f"did not return in {timeout_s} s")
+            return Reply("unknown", f"did not return in {timeout_s} s", timed_out=True)
         finally:
             del self._pending[tag]
 
@@ -129,7 +133,10 @@ class Driver:
         reply = self._pending.get(int(tag))
         if reply is not None and not reply.done():
             text = b64decode(encoded).decode(errors="replace")
-            reply.set_result(Reply(convert(status, Status), text))
+            if status == "timeout":
+                reply.set_result(Reply("unknown", text, timed_out=True))
+            else:
+                reply.set_result(Reply(convert(status, Status), text))
 
 
 def _exit_error() -> LabError:

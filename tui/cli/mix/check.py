@@ -170,6 +170,8 @@ class FaultTest:
 
     async def _inject(self, step: FaultStep) -> ErrorText:
         lab = self._session.lab
+        if step.before is not None:
+            step.before()
         fault = step.fault_for(self._busiest_first)
         command = f"{START_ALONE} {fault.nodes[0]}" if step.alone else fault.text
         self._current_fault.append(InjectedFault(self._second(), command, lab.log_sizes()))

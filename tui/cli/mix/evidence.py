@@ -26,7 +26,7 @@ LEAD_S: Final = 5.0
 """Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
 _REPEATED_OPTIONS: Final = (
     "nodes", "names", "no_connect", "default_ticktime", "env",
-    "workload", "rate", "max_outage", "strict", "timeout", "payloads",
+    "workload", "rate", "max_outage", "strict", "timeout", "payloads", "from",
 )  # fmt: skip
 
 
@@ -116,7 +116,7 @@ def repeat_command(args: argparse.Namespace, faults: Sequence[InjectedFault]) ->
     if args.inject:
         for arguments in args.inject:
             words += ["--inject", *arguments]
-    else:
+    elif not getattr(args, "from", None):  # A deploy has its own series.
         for fault in faults:
             second = round(LEAD_S + fault.second - faults[0].second, 1)
             words += ["--inject", f"{second:g}", *fault.command.split()]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.lab.beam.cluster import UNSUPPORTED, unsupported_fault_message
@@ -37,6 +37,8 @@ class FaultStep(NamedTuple):
     """Whether the next step belongs to the same fault, although the cluster settles in between."""
     title: str = ""
     """The name of the fault that this step ends. If it is empty, the report lists the commands."""
+    before: Callable[[], None] | None = None
+    """A function to call just before the step is injected."""
 
     def fault_for(self, nodes_by_load: Sequence[NodeId]) -> FaultAction:
         """Return the fault with a node in the place of each `BUSIEST`."""

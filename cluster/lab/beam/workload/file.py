@@ -12,8 +12,13 @@ from cluster.input_limits import read_file
 from cluster.lab.beam.driver import Reply
 from cluster.lab.lab_facts import LabError
 from cluster.text_files import decode_text
+from cluster.values.members import NodeId
 
 BYTES_MAX: Final = 2**20
+INVARIANT: Final = "masterless_invariant"
+"""The name of the optional invariant. The prefix keeps a helper function from matching it."""
+ARITIES: Final = {"write": 1, "read": 1, INVARIANT: 0}
+"""The functions of `Workload` that masterless calls."""
 
 
 class WorkloadError(LabError):
@@ -21,6 +26,14 @@ class WorkloadError(LabError):
 
     def __init__(self, message: str) -> None:
         super().__init__(message, kind="bad-workload")
+
+
+class UnresponsiveError(LabError):
+    """The workload's calls time out before any fault, which is the application's failure."""
+
+    def __init__(self, failure: str, node: NodeId) -> None:
+        message = f"The application did not respond before any fault. {failure} on {node}."
+        super().__init__(message, kind="unresponsive")
 
 
 class WorkloadFile(Struct, frozen=True):
@@ -49,11 +62,15 @@ class WorkloadFile(Struct, frozen=True):
         line = self.source.count("\n", 0, found.start()) + 1
         return f"{self.path}:{line}"
 
+    def defines_privately(self, function: str) -> bool:
+        """Return whether the file defines a function with `defp`."""
+        return re.search(rf"^[ \t]*defp\s+{function}\b", self.source, re.MULTILINE) is not None
+
     def describe_failure(self, function: str, reply: Reply) -> str:
         """Describe a failed call, as in "w.exs:3: Workload.read/1 returned nil"."""
         problem, line = self.problem_and_line(reply)
         location = f"{self.path}:{line}" if line.isdecimal() else self.locate(function)
-        return f"{location}: Workload.{function}/1 {problem}"
+        return f"{location}: Workload.{function}/{ARITIES[function]} {problem}"
 
     def problem_and_line(self, reply: Reply) -> tuple[str, str]:
         """Return what went wrong in a call, and the number of its line if that is known."""

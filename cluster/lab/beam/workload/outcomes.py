@@ -17,6 +17,8 @@ class NodeOutcomes:
     def __init__(self, node: NodeId) -> None:
         self.node = node
         self.last_error = ""
+        self.last_timeout = ""
+        """The latest error of a write that timed out."""
         self.served_at = 0
         """The time at which the latest acknowledged write was sent."""
         self._counts: Counter[OperationOutcome] = Counter()

@@ -11,10 +11,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import TimeUs
 from cluster.facts import Payload, WritesAudited, WritesCounted
 from cluster.lab.beam.driver import Driver, Reply
 from cluster.lab.beam.workload.audit import Audit, Reading
-from cluster.lab.beam.workload.file import WorkloadError, WorkloadFile
+from cluster.lab.beam.workload.file import (
+    ARITIES,
+    INVARIANT,
+    UnresponsiveError,
+    WorkloadError,
+    WorkloadFile,
+)
 from cluster.lab.beam.workload.ledger import AcknowledgedWrite, Ledger, count_by_state, spans_of
 from cluster.lab.beam.workload.outcomes import NodeOutcomes
 from cluster.lab.lab_facts import LabError
@@ -48,7 +55,10 @@ class Workload:
         self.file = file
         self.rate = rate
         self.reads_back = False
+        self.has_invariant = False
         self.awaits_audit = False
+        self.on_write: Callable[[NodeId, TimeUs, Reply], None] | None = None
+        """Called after each write, with its node, the time at which it was sent and its reply."""
         self.ledger = Ledger()
         self.outcomes: dict[NodeId, NodeOutcomes] = {}
         self.first_id = secrets.choice(FIRST_IDS)
@@ -64,25 +74,34 @@ class Workload:
         """Load the file on every node and start writing. Raise `WorkloadError` if it is invalid."""
         await self.driver.start()
         self.driver.add_setup_step("load", self.file.source, str(self.file.path.absolute()))
-        for reply in await asyncio.gather(*map(self.driver.set_up, self.driver.running_nodes())):
-            self._check_loaded(reply)
+        nodes = self.driver.running_nodes()
+        replies = await asyncio.gather(*map(self.driver.set_up, nodes))
+        for node, reply in zip(nodes, replies, strict=True):
+            self._check_loaded(node, reply)
         self._loops.spawn(self._keep_writing())
         self._loops.spawn(self._keep_reporting())
 
     async def stop(self) -> None:
         await cancel_and_wait(*self._loops, *self._writes)
 
-    def _check_loaded(self, reply: Reply) -> None:
+    def _check_loaded(self, node: NodeId, reply: Reply) -> None:
         if reply.status == "error":
             raise WorkloadError(reply.text)
         if reply.status != "ok":
             problem, _ = self.file.problem_and_line(reply)
-            raise WorkloadError(f"{self.file.path}: loading the file {problem}")
+            failure = f"{self.file.path}: loading the file {problem}"
+            if reply.timed_out:
+                raise UnresponsiveError(failure, node)
+            raise WorkloadError(failure)
         functions = reply.text.split()
-        self.reads_back = any(function.startswith("read/") for function in functions)
-        for name in ("write", "read") if self.reads_back else ("write",):
-            if f"{name}/1" not in functions:
-                problem = f"Workload.{name}/1 is undefined. Define it as `def {name}(id)`."
+        names = {function.rpartition("/")[0] for function in functions}
+        self.reads_back = "read" in names
+        self.has_invariant = INVARIANT in names or self.file.defines_privately(INVARIANT)
+        is_required = {"write": True, "read": self.reads_back, INVARIANT: self.has_invariant}
+        for name, arity in ARITIES.items():
+            if is_required[name] and f"{name}/{arity}" not in functions:
+                head = f"{name}(id)" if arity else f"{name}()"
+                problem = f"Workload.{name}/{arity} is undefined. Define it as `def {head}`."
                 raise WorkloadError(f"{self.file.locate(name)}: {problem}")
 
     # --- writes ----------------------------------------------------------------------------------
@@ -143,12 +162,15 @@ class Workload:
                 return
             write_id = self._next_id
             self._next_id += 1
-            outcomes.begin_write(write_id, clock.now())
+            sent_at = clock.now()
+            outcomes.begin_write(write_id, sent_at)
             if setup.status == "ok":
                 reply = await self.driver.call(outcomes.node, "write", str(write_id))
             else:
                 reply = Reply("error", f"could not be loaded: {setup.text}")
             self._record_write(outcomes, write_id, reply)
+            if self.on_write is not None:
+                self.on_write(outcomes.node, sent_at, reply)
 
     def _record_write(self, outcomes: NodeOutcomes, write_id: int, reply: Reply) -> None:
         now = clock.now()
@@ -159,6 +181,8 @@ class Workload:
         else:
             outcomes.end_write(write_id, "maybe" if reply.status == "unknown" else "failed", now)
             outcomes.last_error = self.file.describe_failure("write", reply)
+            if reply.timed_out:
+                outcomes.last_timeout = outcomes.last_error
 
     async def _keep_reporting(self) -> None:
         while True:

@@ -6,7 +6,7 @@ import asyncio
 from typing import Final
 
 from cluster.lab.beam.driver import CALL_TIMEOUT_S
-from cluster.lab.beam.workload.file import WorkloadError
+from cluster.lab.beam.workload.file import UnresponsiveError, WorkloadError
 from cluster.lab.beam.workload.runner import Workload
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit
@@ -22,6 +22,7 @@ RETRY_S: Final = 0.5
 async def try_workload(workload: Workload, timeout_s: float) -> FaultAudit:
     """Audit a workload that has just started. Raise `WorkloadError` if it is wrong.
 
+    A call that times out shows no mistake in the workload, and raises `UnresponsiveError`.
     A write that only some nodes find shows that both functions work, so it is only reported.
     """
     await workload.wait_until_serving(FIRST_WRITE_S)
@@ -35,6 +36,7 @@ async def try_workload(workload: Workload, timeout_s: float) -> FaultAudit:
     audit = await workload.audit("", timeout_s, not_serving)
     for each in audit.nodes:
         if each.unreadable:
+            await _check_reads_respond(workload, each.node)
             raise WorkloadError(
                 f"{each.read_error} on {each.node}, before any fault. It must return true for an "
                 "ID that was written."
@@ -52,11 +54,23 @@ def _check_acknowledged(workload: Workload) -> None:
     if any(totals.acknowledged for totals in workload.totals()):
         return
     for outcomes in workload.outcomes.values():
+        if outcomes.last_timeout:
+            raise UnresponsiveError(outcomes.last_timeout, outcomes.node)
+    for outcomes in workload.outcomes.values():
         if outcomes.last_error:
             raise WorkloadError(
                 f"{outcomes.last_error} on {outcomes.node}. No node acknowledged a write before "
                 "any fault. The function must return :ok or {:ok, _}."
             )
+
+
+async def _check_reads_respond(workload: Workload, node: NodeId) -> None:
+    for write in workload.ledger.writes:
+        if write.state == "unreadable" and node in write.failed_on:
+            reply = await workload.read(node, write.id)
+            if reply.timed_out:
+                raise UnresponsiveError(workload.file.describe_failure("read", reply), node)
+            return
 
 
 async def _check_unwritten_id(workload: Workload, node: NodeId, write_id: int) -> None:
@@ -70,6 +84,8 @@ async def _check_unwritten_id(workload: Workload, node: NodeId, write_id: int) -
                 f"ID {write_id}, which was never written, so it can't detect a lost write. To "
                 "measure only outages, remove the function."
             )
+        if not attempts_left and reply.timed_out:
+            raise UnresponsiveError(workload.file.describe_failure("read", reply), node)
         if not attempts_left:
             raise WorkloadError(
                 f"{workload.file.describe_failure('read', reply)} on {node}. It must return false "
