@@ -144,6 +144,7 @@ class Lab:
     """A local cluster that starts node processes, injects faults and undoes them."""
 
     restart_message = "{name} was restarted with {which} data directory."
+    leave_advice = "Kill it instead."
 
     def __init__(
         self, options: LabOptions, facts: LabFactEmitter, server: ForkServer | None = None
@@ -172,6 +173,7 @@ class Lab:
         self.nodes = LabNodes(self.root)
         self.architecture = ArchitectureConfig()
         """The cluster's architecture. `start` sets the final value."""
+        self.leave_timeout_s = PROFILES[options.profile].data.drain_max_us / 1e6 + LEAVE_TIMEOUT_S
         self._replicas = options.replicas
         self._undo_stack = UndoStack()
         self.links = LabNetworkFaults(self.nodes, facts, self._undo_stack)
@@ -500,14 +502,13 @@ class Lab:
             )
         node.left = True
         process.terminate()
-        within_s = PROFILES[self.options.profile].data.drain_max_us / 1e6 + LEAVE_TIMEOUT_S
         try:
-            async with asyncio.timeout(within_s):
+            async with asyncio.timeout(self.leave_timeout_s):
                 await node.gone.wait()
         except TimeoutError:
             node.left = False
             raise LabError(
-                f"{name} did not leave within {within_s:.0f} s. Kill it instead.",
+                f"{name} did not leave within {self.leave_timeout_s:.0f} s. {self.leave_advice}",
                 kind="leave-timeout",
             ) from None
         self._save_members()

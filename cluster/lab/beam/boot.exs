@@ -8,6 +8,15 @@ cookie = directory |> Path.join(".erlang.cookie") |> File.read!() |> String.to_a
 {:ok, _} = :net_kernel.start(String.to_atom(name), %{name_domain: domain})
 Node.set_cookie(cookie)
 
+# The shims of mise can overwrite the node's variables, including the flag for Mnesia's directory.
+for {"MASTERLESS_SET_" <> variable, value} <- System.get_env(), do: System.put_env(variable, value)
+mnesia_flags = for {:mnesia, words} <- :init.get_arguments(), word <- words, do: word
+
+if ~c"dir" not in mnesia_flags do
+  mnesia_directory = to_charlist(Path.join([directory, name, "mnesia"]))
+  Application.put_env(:mnesia, :dir, mnesia_directory, persistent: true)
+end
+
 # The launcher needs the client's certificate and key to connect to a node that uses TLS.
 if System.get_env("MASTERLESS_NODE") && :init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]} do
   options =

@@ -17,14 +17,14 @@ import socket
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
 from cluster.lab.beam.logs import cap_size_and_get_last_line, read_tail
 from cluster.lab.beam.network import BeamNetwork
-from cluster.lab.beam.options import LOOPBACK, BeamOptions
-from cluster.lab.cleanup import mark_process_for_cleanup
+from cluster.lab.beam.options import LOOPBACK, BeamOptions, Build
+from cluster.lab.beam.programs import RUN_VARIABLE, Finished, Programs, Variables
+from cluster.lab.beam.toolchain import Toolchain, parse_toolchain
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabNetworkFaults
@@ -44,10 +44,12 @@ UNSUPPORTED: Final = {
     "drain": "only the application can move its state. Use leave, which sends SIGTERM.",
 }
 """The faults that have no meaning on BEAM nodes, each with the reason and an alternative."""
-RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
 _BOOT: Final = Path(__file__).with_name("boot.exs")
 _RUN: Final = ("-r", str(_BOOT), "-S", "mix", "run", "--no-compile", "--no-deps-check")
-_START: Final = Path(__file__).with_name("start.exs")
+_START: Final = (str(Path(__file__).with_name("start.exs")), "--listeners")
+"""Since Elixir 1.19, `--no-deps-check` also disables the project's Mix listeners, unless the
+arguments include `--listeners`. Earlier versions accept that option only after the script.
+"""
 ALONE_MAX_S: Final = 20.0
 """Seconds after which a node that starts alone gets peers, in case its application waits for them."""
 _PORT_ADVICE: Final = (
@@ -66,8 +68,8 @@ class StartError(LabError):
 
 
 def is_elixir_installed() -> bool:
-    """Return whether Elixir and Erlang are installed."""
-    return all(shutil.which(program) is not None for program in ("elixir", "mix", "erl"))
+    """Return whether Elixir is installed. With Nix, `elixir` finds an `erl` that isn't on the PATH."""
+    return all(shutil.which(program) is not None for program in ("elixir", "mix"))
 
 
 def unsupported_fault_message(command: FaultCommand) -> str:
@@ -78,6 +80,7 @@ class BeamLab(Lab):
     """The nodes of one Mix project. Their names are their full Erlang names."""
 
     restart_message = "{name} was restarted."
+    leave_advice = "Kill it instead, or raise --timeout."
 
     def __init__(self, options: BeamOptions, facts: LabFactEmitter) -> None:
         """Prepare the cluster without starting anything. Raise `LabError` for invalid options."""
@@ -95,7 +98,13 @@ class BeamLab(Lab):
         self.observer_port = 0
         """The port of the port mapper through which every node is reachable despite any cut."""
         self._helpers: list[Process] = []
-        self._mark = 2**61 + secrets.randbits(61)
+        self._programs: Programs | None = None
+        self.current = Build("working tree", options.project)
+        self.next_build = self.current
+        """The build that a node runs when it starts."""
+        self.builds: dict[NodeId, Build] = {}
+        """The build with which each node was last started."""
+        self.leave_timeout_s = max(self.leave_timeout_s, options.shutdown_timeout_s)
 
     def check_requirements(self) -> None:
         """Raise `LabError` if the project or Elixir is missing, or if `PORT` is invalid."""
@@ -109,19 +118,21 @@ class BeamLab(Lab):
             raise LabError(message, kind="bad-port")
         if not is_elixir_installed():
             raise LabError(
-                "Elixir is not installed: elixir, mix and erl must be on the PATH. See "
+                "Elixir is not installed: elixir and mix must be on the PATH. See "
                 "https://elixir-lang.org/install.html.",
                 kind="no-elixir",
             )
         require_open_files(self.beam.nodes, relays_links=True)
 
-    async def compile(self, on_output: Callable[[bytes], object] = len) -> None:
-        """Compile the project, and pass Mix's output to `on_output`. Raise `LabError` on failure."""
+    async def prepare(self) -> Programs:
+        """Create the temporary directory, unless it exists. Raise `LabError` on failure."""
+        self._check_not_stopped()
+        if self._programs is not None:
+            return self._programs
         self.check_requirements()
         self._cleanup = CleanupProcess()
         self._cleanup.register_directory(self.root)
-        self._cleanup.register_processes_by_env(f"{RUN_VARIABLE}={self.root}")
-        self._cleanup.register_processes_by_marker(self._mark)
+        self._programs = Programs(self.root, self._cleanup)
         with explain_shortages(self.root, is_temporary=True):
             self.root.mkdir(mode=0o700)
             self.cookie_file.touch(0o600)
@@ -129,19 +140,38 @@ class BeamLab(Lab):
             hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
             (self.root / "inetrc").write_text(hosts)
             self.observer_port = await self.network.epmd_port(None)
-        # Waiting for Mix on a pipe would also wait for every program that inherits the pipe.
-        log = self.root / "compile.log"
-        with log.open("ab") as output, log.open("rb") as printed:
-            process = await self._spawn(["mix", "compile"], {}, DEVNULL, output)
-            self._helpers.append(process)
-            while process.returncode is None:
-                on_output(printed.read())
-                await asyncio.sleep(0.05)
-            on_output(printed.read())
-        self._cleanup.unregister(process.pid)
-        if process.returncode:
+        return self._programs
+
+    async def find_toolchain(self) -> Toolchain | None:
+        """Return the versions that the nodes will run, or None if Elixir doesn't report them."""
+        finished = await self.run_in_project(["elixir", "--version"], self.current)
+        return parse_toolchain(finished.output)
+
+    async def run_in_project(
+        self, command: list[str], build: Build, on_output: Callable[[bytes], object] = len
+    ) -> Finished:
+        """Run a program in a build's project, with the variables of the first node."""
+        programs = await self.prepare()
+        names = [self.beam.node_name(number + 1) for number in range(self.beam.nodes)]
+        variables = self._project_environment(1)
+        variables |= {"MASTERLESS_NODE": "1", "MASTERLESS_NODES": ",".join(names)}
+        return await programs.run(
+            command, build.project, self._environment(build, variables), on_output
+        )
+
+    async def compile(
+        self, on_output: Callable[[bytes], object] = len, build: Build | None = None
+    ) -> None:
+        """Compile a build (default: the current one), and pass Mix's output to `on_output`. Raise
+        `LabError` on failure.
+        """
+        build = build or self.current
+        finished = await self.run_in_project(["mix", "compile"], build, on_output)
+        if finished.status:
             message = "The project did not compile."
-            if advice := erlang_shortage_advice("\n".join(read_tail(log)), self.root):
+            if build is not self.current:
+                message = f"The old version, {build.label}, did not compile."
+            if advice := erlang_shortage_advice(finished.output, self.root):
                 message = f"{message} {advice}"
             raise StartError(message, kind="not-compiled")
 
@@ -172,8 +202,9 @@ class BeamLab(Lab):
         flags = f"-nocookie {self._erl_flags()} -hidden"
         command = ["elixir", "--erl", flags, *_RUN, "--no-start", script]
         variables = self._node_environment(name, self.observer_port)
-        self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, DEVNULL))
-        return self._helpers[-1]
+        client = await self._spawn(command, variables, self.current, stdout=PIPE, stderr=DEVNULL)
+        self._helpers.append(client)
+        return client
 
     async def start_helper(self, script: Path, *arguments: str) -> Process:
         """Like `start_client`, but run the script without the project, and append its standard
@@ -184,8 +215,11 @@ class BeamLab(Lab):
         command = ["elixir", "--erl", flags, "-r", str(_BOOT), str(script), *arguments]
         variables = self._node_environment(name, self.observer_port)
         with self.helper_log.open("ab") as log:
-            self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, log.fileno()))
-        return self._helpers[-1]
+            helper = await self._spawn(
+                command, variables, self.current, stdout=PIPE, stderr=log.fileno()
+            )
+        self._helpers.append(helper)
+        return helper
 
     async def restart_alone(self, name: NodeId) -> OutcomeMessage:
         """Restart a node whose application starts before it has peers, as with discovery by DNS.
@@ -257,19 +291,23 @@ class BeamLab(Lab):
         ready, log = node.data / "ready", self.log_path(node.name)
         ready.write_bytes(b"")
         self.ports[node.name] = self._port(node.number)
+        build = self.builds[node.name] = self.next_build
         variables = self._project_environment(node.number)
+        # The shims of a version manager can overwrite variables, so `boot.exs` sets them again.
+        variables |= {f"MASTERLESS_SET_{name}": value for name, value in variables.items()}
         own_flags = variables.get("ERL_AFLAGS", os.getenv("ERL_AFLAGS", ""))
         variables |= self._node_environment(node.name, await self.network.epmd_port(node.name)) | {
             "MASTERLESS_NODE": str(node.number),
             "MASTERLESS_READY": str(ready),
+            "MASTERLESS_PROJECT": str(self.beam.project),
             # Mnesia would otherwise write to the project's directory.
             "ERL_AFLAGS": f"-mnesia dir '\"{node.data}/mnesia\"' {own_flags}",
         }
         flags = f"-nocookie {self._erl_flags()} {self.beam.erl_flags}"
-        command = ["elixir", "--erl", flags, *_RUN, "--no-halt", "--no-start", str(_START)]
+        command = ["elixir", "--erl", flags, *_RUN, "--no-halt", "--no-start", *_START]
         with log.open("ab") as output:
             offset = output.tell()
-            process = await self._spawn(command, variables, PIPE, output)
+            process = await self._spawn(command, variables, build, stdout=output)
         deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
         try:
             while not ready.read_bytes().endswith(b"\0"):
@@ -337,36 +375,27 @@ class BeamLab(Lab):
         script.write_text(f"#!/bin/sh\nexec {shlex.join(command)} remsh$$@{self.beam.host}\n")
         script.chmod(0o700)
 
-    async def _spawn(
-        self,
-        command: list[str],
-        environment: dict[str, str],
-        stdin: int,
-        stdout: int | IO[bytes],
-        stderr: int = STDOUT,
-    ) -> Process:
-        """Start a process in the project's directory that doesn't outlive the cluster."""
-        assert self._cleanup is not None
-        self._check_not_stopped()
+    def _environment(self, build: Build, variables: dict[str, str]) -> Variables:
         defaults = {
             "MIX_BUILD_ROOT": str(self.root / "build"),
             "MIX_OS_CONCURRENCY_LOCK": "0",  # The lock would leave files behind.
             "ERL_CRASH_DUMP": os.devnull,
         }
-        own = {
-            **self.beam.environment_for(1, self._port(1)),
-            **environment,
-            RUN_VARIABLE: str(self.root),
-        }
-        process = await asyncio.create_subprocess_exec(
-            *command,
-            cwd=self.beam.project,
-            env={**defaults, **os.environ, **own},
-            stdin=stdin,
-            stdout=stdout,
-            stderr=stderr,
-            start_new_session=True,  # Only the launcher handles Ctrl-C.
-            preexec_fn=partial(mark_process_for_cleanup, self._mark),
+        first_nodes = self.beam.environment_for(1, self._port(1))
+        return {**defaults, **os.environ, **first_nodes, **variables, **build.variables}
+
+    async def _spawn(
+        self,
+        command: list[str],
+        variables: dict[str, str],
+        build: Build,
+        *,
+        stdout: int | IO[bytes],
+        stderr: int = STDOUT,
+    ) -> Process:
+        """Start a node in a build's project. Its standard input is a pipe."""
+        programs = await self.prepare()
+        environment = self._environment(build, variables)
+        return await programs.start(
+            command, build.project, environment, stdin=PIPE, stdout=stdout, stderr=stderr
         )
-        self._cleanup.register(process.pid)
-        return process

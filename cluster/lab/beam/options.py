@@ -12,12 +12,22 @@ from cluster.lab.lab_facts import LabError
 from cluster.values.members import NodeId
 
 LOOPBACK: Final = "127.0.0.1"
+SHUTDOWN_TIMEOUT_S: Final = 30.0
 SHORT_TICK_S: Final = 4
 OTP_TICK_S: Final = 60
 """OTP's default for `net_ticktime`."""
 _NAME: Final = re.compile(
     r"[A-Za-z0-9_-]{1,40}@(127\.0\.0\.1|[A-Za-z0-9.-]*[A-Za-z][A-Za-z0-9.-]*)"
 )
+
+
+class Build(Struct, frozen=True):
+    """One version of the project."""
+
+    label: str
+    project: Path
+    variables: dict[str, str | None] = {}
+    """Environment variables that take precedence over all others. None removes a variable."""
 
 
 class BeamOptions(Struct, frozen=True):
@@ -36,6 +46,8 @@ class BeamOptions(Struct, frozen=True):
     """Additional environment variables for the compiler and the nodes. In a value, `{port}` stands
     for the node's `PORT`, and `{node}` for its number. The compiler gets the first node's values.
     """
+    shutdown_timeout_s: float = SHUTDOWN_TIMEOUT_S
+    """The longest time that a node may take to exit after SIGTERM."""
 
     def environment_for(self, number: int, port: int) -> dict[str, str]:
         """Return `environment` with the values of one node."""

@@ -41,6 +41,10 @@ for {{app, module, config}, index} <- Enum.with_index(endpoints) do
 end
 
 Application.put_env(:phoenix, :serve_endpoints, true, persistent: true)
+System.argv([])
+
+# Every version runs in the same directory, so a node finds its files again after an upgrade.
+File.cd!(System.fetch_env!("MASTERLESS_PROJECT"))
 Mix.Task.rerun("app.start", ["--no-compile", "--no-deps-check"])
 
 # The launcher waits for the zero byte. The search path finds `iex` without a version manager.

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -77,6 +79,42 @@ async def test_each_node_gets_its_own_variables_and_endpoint_port(tmp_path: Path
         for node in lab.nodes.all():
             port = lab.ports[node.name]
             assert f"{node.number}:{port} {port} 0 5000" in read_tail(lab.log_path(node.name))
+    finally:
+        await lab.stop()
+
+
+async def test_project_starts_in_the_environment_of_a_laptop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`TMPDIR` is behind a link as on macOS, and `elixir` is a shim that sets variables as mise's does."""
+    (tmp_path / "private/var").mkdir(parents=True)
+    (tmp_path / "var").symlink_to("private/var")
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "var"))
+    shim = tmp_path / "shims/elixir"
+    shim.parent.mkdir()
+    shim.write_text(f'#!/bin/sh\nPORT=4000 ERL_AFLAGS= exec "{shutil.which("elixir")}" "$@"\n')
+    shim.chmod(0o700)
+    monkeypatch.setenv("PATH", str(shim.parent), prepend=os.pathsep)
+    on_start = """
+    IO.puts(File.read!(Application.app_dir(:tiny, "priv/prices.txt")))
+    IO.puts(Application.get_env(:mnesia, :dir))
+    """
+    project = write_project(tmp_path / "app", on_start)
+    (project / "priv").mkdir()
+    (project / "priv/prices.txt").write_text("book 12")
+    (project / "config").mkdir()
+    (project / "config/config.exs").write_text(
+        "Enum.each(~w(PORT MASTERLESS_NODE MASTERLESS_NODES), &System.fetch_env!/1)"
+    )
+    lab = BeamLab(BeamOptions(project, 1, environment=NO_BUSY_WAITING), LabFactEmitter(lambda _fact: None))
+    try:
+        await lab.start()
+        (node,) = lab.nodes.all()
+        log = read_tail(lab.log_path(node.name))
+        assert "book 12" in log
+        assert f"node 1 has port {lab.ports[node.name]}" in log
+        assert f"{node.data}/mnesia" in log
+        assert await lab.find_toolchain() is not None
     finally:
         await lab.stop()
 

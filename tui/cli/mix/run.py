@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from cluster.errors import ExitStatus
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.logs import read_tail
-from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, BeamOptions
+from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, SHUTDOWN_TIMEOUT_S, BeamOptions
 from cluster.lab.beam.workload.file import WorkloadFile
 from cluster.lab.demo import listen_for_stop_signals
 from cluster.lab.lab_facts import LabError
@@ -46,6 +46,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         connect=not args.no_connect,
         tick_s=None if args.default_ticktime else SHORT_TICK_S,
         environment=dict(variable.split("=", 1) for variable in args.env or ()),
+        shutdown_timeout_s=args.timeout or SHUTDOWN_TIMEOUT_S,
     )
     evidence = None
     try:

@@ -14,6 +14,7 @@ from cluster.facts import Fact, Payload, WritesAudited
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.options import BeamOptions
+from cluster.lab.beam.toolchain import unmet_pins
 from cluster.lab.beam.workload.file import WorkloadFile
 from cluster.lab.beam.workload.monitor import AUDIT_TIMEOUT_S, AuditMonitor, wait_until_connected
 from cluster.lab.beam.workload.runner import DEFAULT_RATE, Workload
@@ -93,13 +94,25 @@ class MixSession:
 
     async def start(self) -> None:
         """Compile the project and start its nodes, with progress on standard error."""
-        self.lab.check_requirements()
+        await self._print_toolchain()
         mix_env = self.lab.beam.environment.get("MIX_ENV") or os.getenv("MIX_ENV") or "dev"
         warn(f"Compiling {self.lab.beam.project} (MIX_ENV={mix_env})…")
         await self.lab.compile(print_mix_output)
         warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
         self._tapping = asyncio.create_task(self.tap.run())
         await self.lab.start_nodes()
+
+    async def _print_toolchain(self) -> None:
+        toolchain = await self.lab.find_toolchain()
+        if toolchain is None:
+            return  # The compiler reports what is wrong with Elixir.
+        warn(f"Using {toolchain}.")
+        for pin in unmet_pins(self.lab.beam.project, toolchain):
+            warn(
+                f"Warning: {pin.file} pins {pin.tool} {pin.version}, which is not the version in "
+                "use. Run masterless from the project's directory, so that your version manager "
+                "selects the pinned version."
+            )
 
     async def start_workload(self) -> None:
         """Start the workload of an interactive run. Raise `WorkloadError` if it is wrong."""
