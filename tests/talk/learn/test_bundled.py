@@ -88,13 +88,13 @@ def test_progress_that_earlier_releases_saved_still_names_the_same_lessons() -> 
 
 def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
     names = tuple(NodeId(f"n{number}") for number in range(1, 7))
-    five, six = (build_ring(names[:n], 64, 3, RingConfig().load_slack).owners for n in (5, 6))
-    assert [new[0] for old, new in zip(five, six, strict=True) if old[0] != new[0]] == ["n6"] * 12
+    five, six = (build_ring(names[:n], 16, 3, RingConfig().load_slack).owners for n in (5, 6))
+    assert [new[0] for old, new in zip(five, six, strict=True) if old[0] != new[0]] == ["n6"] * 2
     ranked = (
-        sorted(names[:5], key=partial(rendezvous_score_percent, p), reverse=True) for p in range(64)
+        sorted(names[:5], key=partial(rendezvous_score_percent, p), reverse=True) for p in range(16)
     )
-    assert sum({*top[:3]} != {*owners} for top, owners in zip(ranked, five, strict=True)) == 3
-    assert (partition_of(b"dog", 64), rendezvous_score_percent(61, names[5])) == (61, 63)
+    assert sum({*top[:3]} != {*owners} for top, owners in zip(ranked, five, strict=True)) == 1
+    assert (partition_of(b"bird", 16), rendezvous_score_percent(2, names[5])) == (2, 63)
 
 
 async def test_lesson_begins_after_the_initial_transfers() -> None:
