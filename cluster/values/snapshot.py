@@ -12,6 +12,7 @@ from cluster.values.observed import SystemTraits
 from cluster.values.rooms import Token
 
 PORT_LABEL: Final = "PORT"
+VERSION_LABEL: Final = "project version"
 SHELL_LABEL: Final = "remote iex shell"
 """Labels of the details that say how to reach a node of a Mix project that masterless started."""
 

@@ -100,6 +100,8 @@ class BeamLab(Lab):
         self._helpers: list[Process] = []
         self._programs: Programs | None = None
         self.current = Build("working tree", options.project)
+        self.old: Build | None = None
+        """The version with which the first nodes start, if the cluster tests a deploy."""
         self.next_build = self.current
         """The build that a node runs when it starts."""
         self.builds: dict[NodeId, Build] = {}
@@ -191,7 +193,9 @@ class BeamLab(Lab):
     async def start_nodes(self) -> tuple[StartedNode, ...]:
         """Start the nodes of a compiled project. After a failure, their logs remain until `stop`."""
         nodes = [self.nodes.create_node() for _ in range(self.beam.nodes)]
+        self.next_build = self.old or self.current
         await self._run_concurrently(self._start_node(node, ()) for node in nodes)
+        self.next_build = self.current
         return tuple(node.process.ready for node in nodes if node.process is not None)
 
     async def start_client(self, script: str) -> Process:
@@ -240,6 +244,13 @@ class BeamLab(Lab):
         finally:
             timer.cancel()
             allow_discovery()
+
+    async def _restart(self, name: NodeId) -> OutcomeMessage:
+        previous = self.builds.get(name, self.next_build)
+        message = await super()._restart(name)
+        if self.builds[name] is not previous:
+            return f"{name} was upgraded from {previous.label} to the {self.current.label}."
+        return message
 
     async def stop(self) -> None:
         await asyncio.gather(*map(kill_child, self._helpers))

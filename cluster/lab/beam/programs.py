@@ -13,6 +13,7 @@ from typing import IO, Final, NamedTuple
 
 from cluster.lab.cleanup import mark_process_for_cleanup
 from cluster.lab.processes import CleanupProcess
+from cluster.runtime.child_start import start_child
 from cluster.runtime.process import kill_child
 
 RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
@@ -45,31 +46,25 @@ class Programs:
         stdout: int | IO[bytes],
         stderr: int = STDOUT,
     ) -> Process:
-        """Start a program. If the task is cancelled meanwhile, finish the start and kill it."""
+        """Start a program in a directory."""
         environment = {**os.environ, **variables, RUN_VARIABLE: str(self._root)}
-        starting = asyncio.create_task(
-            asyncio.create_subprocess_exec(
-                *command,
-                cwd=directory,
-                env={name: value for name, value in environment.items() if value is not None},
-                stdin=stdin,
-                stdout=stdout,
-                stderr=stderr,
-                start_new_session=True,  # Only the launcher handles Ctrl-C.
-                preexec_fn=partial(mark_process_for_cleanup, self._mark),
-            )
+        process = await start_child(
+            *command,
+            cwd=directory,
+            env={name: value for name, value in environment.items() if value is not None},
+            stdin=stdin,
+            stdout=stdout,
+            stderr=stderr,
+            start_new_session=True,  # Only the launcher handles Ctrl-C.
+            preexec_fn=partial(mark_process_for_cleanup, self._mark),
         )
-        try:
-            # A cancelled `create_subprocess_exec` would leave its pipes open.
-            await asyncio.wait([starting])
-        except asyncio.CancelledError:
-            await asyncio.wait([starting])
-            if starting.exception() is None:
-                await kill_child(starting.result())
-            raise
-        process = starting.result()
         self._cleanup.register(process.pid)
         return process
+
+    async def stop(self, process: Process) -> None:
+        """Kill a program unless it has exited, and stop tracking it."""
+        await kill_child(process)
+        self._cleanup.unregister(process.pid)
 
     async def run(
         self,
@@ -89,7 +84,6 @@ class Programs:
                     await asyncio.wait([exiting], timeout=POLL_S)
                     on_output(printed.read())
             finally:
-                await kill_child(process)
-                self._cleanup.unregister(process.pid)
+                await self.stop(process)
             printed.seek(0)
             return Finished(await exiting, os.fsdecode(printed.read()))

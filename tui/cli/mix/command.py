@@ -36,6 +36,9 @@ def add_mix_command(commands: Commands) -> None:
     add("--env", action="append", type=_check_variable, metavar="NAME=VALUE",
         help="Environment variable for the nodes, in which {port} is the node's PORT and {node} is "
         "its number. Can be repeated. Example: 'HTTP_PORT={port}'")  # fmt: skip
+    add("--from", metavar="GIT_REF",
+        help="Git revision or directory of the version that the nodes start on. A restart upgrades a "
+        "node to the working tree, and --check tests a rolling deploy")  # fmt: skip
     add("--workload", type=Path, metavar="FILE.exs",
         help="File that defines Workload.write(id) and Workload.read(id), which run on every node "
         "to detect lost writes. It writes to the database that the project is configured to use")  # fmt: skip

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.facts import Fact, Payload, WritesAudited
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.driver import Driver
+from cluster.lab.beam.old_version import prepare_old_version
 from cluster.lab.beam.options import BeamOptions
 from cluster.lab.beam.toolchain import unmet_pins
 from cluster.lab.beam.workload.file import WorkloadFile
@@ -92,9 +93,17 @@ class MixSession:
     def last_poll(self) -> Poll:
         return self._source.last_poll if self._source else Poll(0, 0, {})
 
-    async def start(self) -> None:
-        """Compile the project and start its nodes, with progress on standard error."""
+    async def start(self, old_version: str | None = None) -> None:
+        """Compile the project and start its nodes, with progress on standard error.
+
+        With an `old_version`, which is a directory or a git revision, the nodes start on that
+        version, and a restart upgrades them.
+        """
         await self._print_toolchain()
+        if old_version is not None:
+            old = self.lab.old = await prepare_old_version(self.lab, old_version, warn)
+            warn(f"Compiling {old.label}…")
+            await self.lab.compile(print_mix_output, old)
         mix_env = self.lab.beam.environment.get("MIX_ENV") or os.getenv("MIX_ENV") or "dev"
         warn(f"Compiling {self.lab.beam.project} (MIX_ENV={mix_env})…")
         await self.lab.compile(print_mix_output)

@@ -16,7 +16,7 @@ from cluster.lab.lab_facts import LabError
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL, VERSION_LABEL
 from tui.engines.erlang.adapter import ErlangAdapter
 from tui.engines.erlang.boot import BootProgress
 from tui.engines.erlang.dist.transport import Transport
@@ -95,4 +95,7 @@ class LocalClusterAdapter(ErlangAdapter):
         if name not in self._lab.ports:
             return row
         port, shell = str(self._lab.ports[name]), str(self._lab.remote_shell_path(name))
-        return replace(row, extras=(*row.extras, (PORT_LABEL, port), (SHELL_LABEL, shell)))
+        extras = (*row.extras, (PORT_LABEL, port), (SHELL_LABEL, shell))
+        if self._lab.old is not None:
+            extras = ((VERSION_LABEL, self._lab.builds[name].label), *extras)
+        return replace(row, extras=extras)

@@ -1,0 +1,177 @@
+"""Compares a deploy with its control, which is a rolling restart of the old version. It does no I/O.
+
+A *symptom* is a failed write or a logged error. Any restart causes some symptoms by chance, such as
+a call to a node that is just stopping, so the comparison separates two kinds of period. A period is
+*steady* if all nodes have been running for a while. The other periods are restarts.
+
+Symptoms are grouped by kind, and a kind fails the check in these cases:
+
+- The control never caused it, and it is a crash, or it occurs in steady periods.
+- It is much more frequent than in the control, either in steady periods or overall.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from math import sqrt
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+
+from cluster.values.members import NodeId
+
+Source = Literal["log", "write"]
+NEW_STEADY_MIN: Final[dict[Source, int]] = {"log": 1, "write": 5}
+"""Number of symptoms of a new kind in steady periods that fail the check. The control can miss a
+background of rare failed writes by chance.
+"""
+STEADY_FACTOR: Final = 2
+OVERALL_FACTOR: Final = 3
+OUTAGE_TOLERANCE_S: Final = 3.0
+"""Seconds of the whole cluster's writes by which the restarts may exceed the control's."""
+SYMPTOM_TOLERANCE_MIN: Final = 10
+_EXCEPTION: Final = re.compile(r"\*\* \(([\w.]+)")
+_FRAME: Final = re.compile(r"\.(?:exs?|erl):\d+: (?:anonymous fn/\d+ in )?([\w.:?!]+)")
+_LEVEL: Final = re.compile(r"\A.*?(\[\w+\] |REPORT=.*\n)")
+_VALUE: Final = re.compile(r'"[^"]*"|#\w+<[^>]*>|[\w-]+@[\w.-]+|\w*\d\w*|[{\[].*')
+_CRASH: Final = re.compile(r"\*\* \(|\*\* Reason for termination|=CRASH REPORT=")
+_PROCESS_CONTEXT: Final = re.compile(r"^\W*(Last message|State|When Server state).*", re.MULTILINE)
+_STOPPED_PEER: Final = re.compile(
+    r"no connection to|no process|noproc|nodedown|noconnection"
+    r"|\((EXIT|stop|exit)[^)]*\) (shutdown|normal|killed|time out)"
+)
+_RETURNED_REASON: Final = re.compile(r"returned \{:\w+, \{?(:[A-Za-z_]+|%[\w.]+)")
+_KIND_WORDS: Final = 6
+
+
+class Symptom(NamedTuple):
+    source: Source
+    kind: str
+    is_crash: bool = False
+    """Whether it is a logged exception that the shutdown of another node doesn't explain."""
+
+
+@dataclass
+class Occurrences:
+    text: str
+    """The text of the first occurrence."""
+    by_node: Counter[NodeId] = field(default_factory=Counter)
+
+
+@dataclass
+class Period:
+    is_control: bool
+    is_steady: bool
+    versions: dict[NodeId, str]
+    """The version of each node that is running or starting."""
+    seconds: float = 0.0
+    writes: int = 0
+    symptoms: dict[Symptom, Occurrences] = field(default_factory=dict)
+
+    def add(self, symptom: Symptom, node: NodeId, text: str) -> None:
+        self.symptoms.setdefault(symptom, Occurrences(text)).by_node[node] += 1
+
+    def count(self, symptom: Symptom) -> int:
+        return self.symptoms[symptom].by_node.total() if symptom in self.symptoms else 0
+
+
+class DeployProblem(Struct, frozen=True):
+    """One kind of symptom that the deploy caused."""
+
+    source: Source
+    text: str
+    count: int
+    control_count: int
+    node: NodeId
+    """The node with the most symptoms in the first period that had any."""
+    versions: dict[NodeId, str]
+    """The version of each running node in that period."""
+
+
+class DeployResult(Struct, frozen=True):
+    old_version: str
+    new_version: str
+    upgraded: list[NodeId]
+    problems: list[DeployProblem]
+    tolerated: list[DeployProblem]
+    """The kinds that the control didn't cause, but that any restart could cause by chance."""
+
+
+def logged_symptom(error: str) -> Symptom:
+    """Classify a logged error by its exceptions and its innermost function, or else by its first
+    words. Line numbers and values are ignored, because they differ between versions and runs.
+    """
+    parts = _EXCEPTION.findall(error)[:2] + _FRAME.findall(error)[:1]
+    if not parts:
+        first_line = _LEVEL.sub("", error).partition("\n")[0]
+        parts = re.findall(r"\w+", _VALUE.sub("", first_line))[:_KIND_WORDS]
+    reason = _PROCESS_CONTEXT.sub("", error)
+    is_crash = bool(_CRASH.search(reason)) and not _STOPPED_PEER.search(reason)
+    return Symptom("log", " ".join(parts), is_crash)
+
+
+def write_symptom(reply_text: str) -> Symptom:
+    """Classify a failed write by the text of its `Reply`, without the application's values."""
+    kind = reply_text.rpartition("\n")[2]
+    if reason := _RETURNED_REASON.match(reply_text):
+        kind = f"{kind} {reason[1]}"
+    return Symptom("write", kind)
+
+
+def compare(periods: Sequence[Period]) -> tuple[list[DeployProblem], list[DeployProblem]]:
+    """Return the problems that fail the check, with crashes first, and those that are tolerated."""
+    control = [period for period in periods if period.is_control]
+    deploy = [period for period in periods if not period.is_control]
+    occurred_in: dict[Symptom, list[Period]] = defaultdict(list)
+    for period in deploy:
+        for symptom in period.symptoms:
+            occurred_in[symptom].append(period)
+    problems: list[DeployProblem] = []
+    tolerated: list[DeployProblem] = []
+    for symptom in sorted(occurred_in, key=lambda symptom: not symptom.is_crash):
+        first = occurred_in[symptom][0]
+        problem = DeployProblem(
+            source=symptom.source,
+            text=first.symptoms[symptom].text,
+            count=_count(symptom, deploy),
+            control_count=_count(symptom, control),
+            node=first.symptoms[symptom].by_node.most_common(1)[0][0],
+            versions=first.versions,
+        )
+        if _is_caused_by_deploy(symptom, deploy, control):
+            problems.append(problem)
+        elif not problem.control_count:
+            tolerated.append(problem)
+    return problems, tolerated
+
+
+def _is_caused_by_deploy(symptom: Symptom, deploy: list[Period], control: list[Period]) -> bool:
+    steady_deploy = [period for period in deploy if period.is_steady]
+    steady_control = [period for period in control if period.is_steady]
+    steady_count = _count(symptom, steady_deploy)
+    is_new = not _count(symptom, control)
+    if is_new and (symptom.is_crash or steady_count >= NEW_STEADY_MIN[symptom.source]):
+        return True
+    expected = _expected_count(symptom, steady_deploy, steady_control)
+    if steady_count > STEADY_FACTOR * expected + 3 * sqrt(expected) + SYMPTOM_TOLERANCE_MIN:
+        return True
+    write_rate = max(period.writes / max(period.seconds, 1) for period in control)
+    tolerance = max(OUTAGE_TOLERANCE_S * write_rate, SYMPTOM_TOLERANCE_MIN)
+    expected = _expected_count(symptom, deploy, control)
+    return _count(symptom, deploy) > OVERALL_FACTOR * expected + tolerance
+
+
+def _count(symptom: Symptom, periods: list[Period]) -> int:
+    return sum(period.count(symptom) for period in periods)
+
+
+def _expected_count(symptom: Symptom, deploy: list[Period], control: list[Period]) -> float:
+    """Scale the control's count to the deploy. A logged error can follow the writes or a timer."""
+    scale = sum(each.writes for each in deploy) / max(sum(each.writes for each in control), 1)
+    if symptom.source == "log":
+        control_s = max(sum(each.seconds for each in control), 1)
+        scale = max(scale, sum(each.seconds for each in deploy) / control_s)
+    return _count(symptom, control) * scale
