@@ -46,7 +46,7 @@ async def prepare_old_version(lab: BeamLab, source: str, report: Callable[[str],
         return Build(directory.name, directory, variables)
     report(f"Checking out {source}…")
     checkout = Checkout(programs, lab.root / "old")
-    project = await checkout.create(Path(os.path.realpath(lab.beam.project)), source)
+    project = await checkout.create(lab.beam.project, source)
     is_hash = len(source) in _HASH_LENGTHS and source.isalnum()
     label = source[:_COMMIT_LABEL_CHARS] if is_hash else source
     build = Build(label, project, variables | WITHOUT_REPOSITORY)
@@ -59,8 +59,12 @@ def _project_directory(source: str) -> Path | None:
     return None
 
 
+def _children(directory: Path) -> list[Path]:
+    return sorted(directory.iterdir()) if directory.is_dir() else []
+
+
 def _has_files(directory: Path) -> bool:
-    return directory.is_dir() and any(directory.iterdir())
+    return bool(_children(directory))
 
 
 class _Dependencies:
@@ -83,8 +87,7 @@ class _Dependencies:
         if len(entries) == 2:
             return self._build
         is_lock_shared = self._provide_lock(lock.path)
-        if users_directory.is_dir():
-            await self._copy_missing(sorted(users_directory.iterdir()))
+        await self._copy_missing(_children(users_directory))
         fetched = [each for each in await self._provide_paths() if each.kind == "fetched"]
         if not all(is_lock_shared and _has_files(each.path) for each in fetched):
             await self._fetch(fetched)
@@ -111,7 +114,7 @@ class _Dependencies:
         programs = await self._lab.prepare()
         for original in originals:
             copy = self._checkout.copy_path(original)
-            if not original.is_dir() or _has_files(copy):
+            if _has_files(copy) or not _has_files(original):
                 continue
             copy.mkdir(parents=True, exist_ok=True)
             command = ["cp", "-RP", f"{original}/.", str(copy)]

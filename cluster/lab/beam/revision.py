@@ -57,9 +57,10 @@ class Checkout:
         return path
 
     async def create(self, project: Path, revision: str) -> Path:
-        """Check out a revision of the repository that contains `project`, whose path must be resolved.
-        Return the project's directory in the checkout. Raise `LabError` on failure.
+        """Check out a revision of the repository that contains `project`, and return the project's
+        directory in the checkout. Raise `LabError` on failure.
         """
+        project = project.resolve()  # noqa: ASYNC240
         repository, commit = await self._find_commit(project, revision)
         await self._check_out(repository, commit)
         old_project = self.copy_path(project)

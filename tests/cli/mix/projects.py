@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 MIX = """
@@ -46,3 +47,21 @@ def write_project(folder: Path, on_start: str = "", *, umbrella: bool = False) -
     (application / "mix.exs").write_text(MIX)
     (application / "lib" / "tiny.ex").write_text(APPLICATION.replace("ON_START", on_start))
     return folder
+
+
+def git(folder: Path, *arguments: str) -> str:
+    settings = ["user.name=Test", "user.email=test@example.com", "protocol.file.allow=always"]
+    options = [word for setting in settings for word in ("-c", setting)]
+    return subprocess.check_output(["git", *options, *arguments], cwd=folder, text=True).strip()
+
+
+def commit_all(folder: Path) -> None:
+    """Commit all files in a folder, which becomes a repository if it isn't one."""
+    git(folder, "init", "--quiet")
+    git(folder, "add", "--all")
+    git(folder, "commit", "--quiet", "--allow-empty", "--no-gpg-sign", "--message=Version")
+
+
+def file_states(folder: Path) -> dict[Path, tuple[int, int]]:
+    """Return the modification time and the size of everything below a folder."""
+    return {path: (path.lstat().st_mtime_ns, path.lstat().st_size) for path in folder.rglob("*")}

@@ -34,9 +34,9 @@ def describe_problem(problem: DeployProblem) -> str:
 
 
 def _describe_versions(versions: dict[NodeId, str]) -> str:
-    nodes_by_version: dict[str, list[str]] = defaultdict(list)
+    nodes_by_version: dict[str, list[NodeId]] = defaultdict(list)
     for node, version in versions.items():
-        nodes_by_version[version].append(node.partition("@")[0])
+        nodes_by_version[version].append(NodeId(node.partition("@")[0]))
     clauses = [
         f"{with_verb(nodes, 'ran', 'ran')} `{version}`"
         for version, nodes in nodes_by_version.items()

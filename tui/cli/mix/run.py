@@ -34,7 +34,9 @@ from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
 from tui.terminal import is_ansi_terminal
 
-_USAGE_ERRORS: Final = ("bad-name", "bad-node-count", "bad-port", "bad-workload", "no-project")
+_USAGE_ERRORS: Final = (
+    "bad-name", "bad-node-count", "bad-port", "bad-revision", "bad-workload", "no-project",
+)  # fmt: skip
 
 
 async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
@@ -65,7 +67,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         with _record_session(session, args.record):
             pass  # Reject a bad path now, but leave no empty file if the start is killed.
         try:
-            if await _run_until_signal(session.start()) == INTERRUPTED:
+            if await _run_until_signal(session.start(vars(args)["from"])) == INTERRUPTED:
                 return INTERRUPTED
             if args.check:
                 return await _run_until_signal(_run_check(session, args, steps))
