@@ -1,6 +1,7 @@
-"""Changes random conditions in the protocol code, and counts the changes that the tests catch.
+"""Changes conditions or deletes statements at random, and counts the changes that the tests catch.
 
-    python -m tests.bench.mutation [--seed 1] [--count 100] [--source PATH ...] [--tests PATH ...]
+    python -m tests.bench.mutation [--seed 1] [--count 100] [--kinds KIND ...]
+                                   [--source PATH ...] [--tests PATH ...]
 
 The changes exist only in memory. docs/contributing/testing.md describes the method.
 """
@@ -33,6 +34,13 @@ def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m tests.bench.mutation")
     parser.add_argument("--seed", type=int, default=1, help="Seed of the draw (default: 1)")
     parser.add_argument("--count", type=int, default=100, help="Number of changes (default: 100)")
+    parser.add_argument(
+        "--kinds",
+        nargs="+",
+        choices=get_args(Kind),
+        default=get_args(Kind),
+        help="Kinds of change to draw (default: all)",
+    )
     parser.add_argument(
         "--source",
         nargs="+",
@@ -72,6 +80,7 @@ def select_changes(options: argparse.Namespace) -> list[Change]:
         if unknown := names - {change.name for change in possible}:
             raise ValueError(f"there is no change {min(unknown)}")
         return [change for change in possible if change.name in names]
+    possible = [change for change in possible if change.kind in options.kinds]
     if not 0 < options.count <= len(possible):
         raise ValueError(f"cannot draw {options.count} of {len(possible)} possible changes")
     print(f"Seed {options.seed} draws {options.count} of {len(possible)} possible changes.")
@@ -91,7 +100,7 @@ def main() -> int:
         status = pytest.main([*options.tests, "-qq", f"--basetemp={scratch}/tests"], [runner])
     if status:
         return status
-    for kind in get_args(Kind):
+    for kind in options.kinds:
         results = [caught for change, caught in runner.caught.items() if change.kind == kind]
         print(f"{kind}: {sum(results)} of {len(results)}")
     print(f"The tests caught {sum(runner.caught.values())} of {len(runner.caught)} changes.")

@@ -1,4 +1,4 @@
-"""Finds the possible changes to the conditions in a source file, and compiles them as switches."""
+"""Finds the possible changes to a source file, and compiles them as switches."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, Final, Literal, NamedTuple
 
-Kind = Literal["true", "false", "negated", "boundary"]
+Kind = Literal["true", "false", "negated", "boundary", "deleted"]
 Span = tuple[int, int, int | None, int | None]
 
 BOUNDARIES: Final = {
@@ -25,12 +25,14 @@ SWITCHES_NAME: Final = "_mutation_switches"
 
 
 class Change(NamedTuple):
-    """One change to one condition. Each operand of `and` and `or` is a separate condition."""
+    """One changed condition or one deleted statement. Each operand of `and` and `or` is a separate
+    condition.
+    """
 
     path: Path
     span: Span
     kind: Kind
-    condition: str
+    code: str
 
     @property
     def name(self) -> str:
@@ -47,7 +49,53 @@ def find_changes(path: Path) -> list[Change]:
             for condition in _operands(expression):
                 for kind in _kinds(condition):
                     changes.add(Change(path, _span(condition), kind, ast.unparse(condition)))
+        for statement in _deletable_statements(function):
+            changes.add(Change(path, _span(statement), "deleted", ast.unparse(statement)))
     return sorted(changes)
+
+
+def _deletable_statements(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[ast.stmt]:
+    """Yield the statements that have an effect or change the control flow.
+
+    Definitions and a function's final `return` are left out. Without them, the code crashes in any
+    test that reaches it, which would inflate the score.
+    """
+    for node in ast.walk(function):
+        match node:
+            case ast.Expr(value=ast.Constant()):
+                pass  # This is a docstring.
+            case ast.Expr() | ast.AugAssign() | ast.Delete():
+                yield node
+            case ast.Break() | ast.Continue() | ast.Raise():
+                yield node
+            case ast.Return() if node is not function.body[-1]:
+                yield node
+            case ast.Assign() if not _is_definition(node, function):
+                yield node
+            case _:
+                pass
+
+
+def _is_definition(
+    assignment: ast.Assign, function: ast.FunctionDef | ast.AsyncFunctionDef
+) -> bool:
+    """Return whether an assignment creates a local variable, or an attribute in a constructor."""
+    if function.name == "__init__":
+        return True
+    assigned: set[str] = set()
+    defined: set[str] = set()
+    for node in ast.walk(function):
+        match node:
+            case ast.arg():
+                defined.add(node.arg)
+            case ast.Name(ctx=ast.Store()) if node.lineno < assignment.lineno:
+                defined.add(node.id)
+            case _:
+                pass
+    for node in ast.walk(assignment):
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            assigned.add(node.id)
+    return not assigned <= defined
 
 
 def _boolean_expressions(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[ast.expr]:
@@ -88,7 +136,7 @@ def _kinds(condition: ast.expr) -> Iterator[Kind]:
             pass
 
 
-def _span(node: ast.expr) -> Span:
+def _span(node: ast.expr | ast.stmt) -> Span:
     return node.lineno, node.col_offset, node.end_lineno, node.end_col_offset
 
 
@@ -99,7 +147,7 @@ class Switches:
         self.changes = changes
         self.active: int | None = None
         self.effective: set[int] = set()
-        """The changes that would have given their condition another value."""
+        """The changes that would have altered a condition or skipped a statement."""
 
     def choose(self, index: int, kind: Kind, value: object) -> object:
         """Return the value of a condition, or its opposite if the active change requires that."""
@@ -107,6 +155,11 @@ class Switches:
             return value
         self.effective.add(index)
         return not value if index == self.active else value
+
+    def keeps(self, index: int) -> bool:
+        """Return whether a statement runs, which it does unless the active change deletes it."""
+        self.effective.add(index)
+        return index != self.active
 
     def compare(self, index: int, comparison: str, left: Any, right: Any) -> object:
         original, changed = BOUNDARIES[comparison]
@@ -134,24 +187,31 @@ class Switches:
 class _SwitchInserter(ast.NodeTransformer):
     def __init__(self, changes: Sequence[Change], path: Path) -> None:
         self._indexes: dict[Span, dict[Kind, int]] = {}
+        self._deletions: dict[Span, int] = {}
         for index, change in enumerate(changes):
-            if change.path == path:
+            if change.path != path:
+                continue
+            if change.kind == "deleted":
+                self._deletions[change.span] = index
+            else:
                 self._indexes.setdefault(change.span, {})[change.kind] = index
 
     def visit(self, node: ast.AST) -> Any:
         self.generic_visit(node)
+        if isinstance(node, ast.stmt) and _span(node) in self._deletions:
+            return ast.If(_call("keeps", self._deletions[_span(node)]), [node], [])
         if not isinstance(node, ast.expr):
             return node
         indexes = self._indexes.pop(_span(node), {})
         if "boundary" in indexes and isinstance(node, ast.Compare):
             comparison = type(node.ops[0]).__name__
             operands = node.left, node.comparators[0]
-            node = _call("compare", indexes.pop("boundary"), comparison, *operands)
+            node = _call("compare", indexes.pop("boundary"), ast.Constant(comparison), *operands)
         for kind, index in indexes.items():
-            node = _call("choose", index, kind, node)
+            node = _call("choose", index, ast.Constant(kind), node)
         return node
 
 
-def _call(method: str, index: int, label: str, *operands: ast.expr) -> ast.expr:
+def _call(method: str, index: int, *arguments: ast.expr) -> ast.expr:
     function = ast.Attribute(ast.Name(SWITCHES_NAME, ast.Load()), method, ast.Load())
-    return ast.Call(function, [ast.Constant(index), ast.Constant(label), *operands], [])
+    return ast.Call(function, [ast.Constant(index), *arguments], [])

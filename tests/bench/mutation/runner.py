@@ -28,7 +28,7 @@ class Result(NamedTuple):
     passed: bool
     cpu_s: float
     effective: set[int]
-    """The changes that would have altered a condition during the test."""
+    """The changes that would have altered a condition or skipped a statement during the test."""
 
 
 class Runner:
@@ -52,7 +52,7 @@ class Runner:
         for index, change in enumerate(self._switches.changes):
             self.caught[change], detail = self._test_change(index)
             verdict = "caught" if self.caught[change] else "SURVIVED"
-            print(f"{index + 1}\t{verdict}\t{change.name}\t{change.condition}\t{detail}")
+            print(f"{index + 1}\t{verdict}\t{change.name}\t{change.code}\t{detail}")
         return True
 
     def _measure_baseline(self, tests: Sequence[pytest.Item]) -> None:
