@@ -128,6 +128,24 @@ def test_majority_data_keeps_its_values_and_etags(release: Path, tmp_path: Path)
         )
 
 
+@each_release_with("disks-loss.tar.gz")
+def test_stored_loss_is_reported_until_it_is_accepted(release: Path, tmp_path: Path) -> None:
+    """In the saved data, three of the five disks were replaced at once."""
+    data = unpack(release / "disks-loss.tar.gz", tmp_path)
+    with started(5, "up", 5, "--json", "--data", data) as nodes:
+        address = nodes[0].http
+
+        def is_loss_reported() -> bool:
+            status = json.loads(masterless("status", address, "--json", status=1))
+            return "data-lost" in [reason["word"] for reason in status["reasons"]]
+
+        wait_until(is_loss_reported)
+        accept = ("forget", "--accept-loss", "--yes", "--at", address)
+        checked_json(release, "forget --accept-loss", *accept)
+        masterless("status", address, "--wait", 60)
+        checked_json(release, "ring --key", "ring", "--at", address, "--key", "tea")
+
+
 @each_release_with("disks-secret.tar.gz")
 def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path) -> None:
     """In the saved data, n5 was down while the keys `late/*` were written and the keys `gone/*`

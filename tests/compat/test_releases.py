@@ -16,6 +16,7 @@ import pytest
 from tests.compat.support import (
     HERE,
     ROOT,
+    checked_json,
     each_release_with,
     json_keys,
     masterless,
@@ -93,6 +94,42 @@ def test_stored_routes_reach_the_nodes(release: Path, tmp_path: Path) -> None:
 @each_release_with("program_redis.py")
 def test_program_reads_a_recording_of_redis(release: Path) -> None:
     run_python(release / "program_redis.py", release / "redis.rec")
+
+
+@each_release_with("program_mix.py")
+def test_program_reads_a_recording_of_mix(release: Path, tmp_path: Path) -> None:
+    run_python(release / "program_mix.py", release / "mix.rec")
+    assert "n2" in export(release / "mix.rec", tmp_path / "frame.svg")
+
+
+@pytest.mark.parametrize(
+    ("recording", "code"),
+    [("killed-n3.rec", "member-away"), ("redis.rec", "member-away"), ("mix.rec", "data-diverges")],
+)
+@each_release_with("mix.rec")
+def test_incidents_of_a_recording_are_found(release: Path, recording: str, code: str) -> None:
+    output = f"incidents {recording}"
+    report = checked_json(release, output, "incidents", release / recording, status=1)
+    assert code in [impact["code"] for impact in report["impacts"]]
+
+
+@each_release_with("workload.exs")
+def test_workload_passes_after_a_delay_and_fails_after_a_loss(
+    release: Path, tmp_path: Path
+) -> None:
+    if not shutil.which("mix"):
+        pytest.skip("NOT TESTED: Elixir is not installed")
+    command = ["mix", shutil.copytree(release / "mix", tmp_path / "ledger"), "--nodes", 2]
+    command += ["--check", "--strict", "--workload", release / "workload.exs", "--rate", 5]
+    command += ["--env", "LABEL=node-{node}", "--max-outage", 30, "--timeout", 15]
+
+    delay = ("--inject", 1, "slow", "n1", "20ms", "--inject", 3, "slow", "n1", "nothing")
+    workload = checked_json(release, "mix, passed", *command, *delay)["workload"]
+    assert all(workload[outcome] for outcome in ("acknowledged", "refused", "unknown", "checked"))
+
+    restart = ("--inject", 2, "kill", "n2", "--inject", 3, "start", "n2")
+    workload = checked_json(release, "mix, failed", *command, *restart, status=1)["workload"]
+    assert workload["missing"] > 0
 
 
 @each_release_with("program_simulator.py")

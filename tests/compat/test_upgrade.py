@@ -25,6 +25,7 @@ RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/dis
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
 MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
+FAILOVER = ("--architecture", "failover", "--founders", ",".join(NAMES))
 
 
 def source(release: str, path: Path) -> Path:
@@ -103,6 +104,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         ("72649a08", MAJORITY),
         ("0dc9d3c8", MAJORITY),
         ("90ce9053", MAJORITY),
+        ("10ed8c7e", MAJORITY),
+        ("10ed8c7e", FAILOVER),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
