@@ -48,6 +48,10 @@ CHECKSUMMED_BYTES_MAX: Final = 1_073_741_824
 This limits the delay that a malicious file can cause to about a second. After the limit is reached,
 the rest of the file is treated as lost.
 """
+DAMAGED_RANGE_BYTES_MAX: Final = BODY_BYTES_MAX + WINDOW_BYTES
+"""Maximum number of bytes to search for the next valid record, which is enough to skip the largest
+record. After a longer damaged range, the rest of the file is treated as lost.
+"""
 _RECORD_START: Final = re.compile(rb"[HESMI](?=.{4}[\x80-\x8f])|Z", re.DOTALL)
 """Pattern for the possible start of a record: a type letter, a checksum and a msgpack map header.
 """
@@ -139,13 +143,17 @@ class RecordReader:
 
     def next_record_offset(self, offset: int) -> int:
         """Return the offset of the first valid record at or after `offset`, or the file size if
-        none exists.
+        there is none within `DAMAGED_RANGE_BYTES_MAX`.
         """
-        while offset < self.size:
+        end = min(self.size, offset + DAMAGED_RANGE_BYTES_MAX)
+        while offset < end:
             try:
                 block = self.read_bytes(offset, WINDOW_BYTES + HEAD.size)
             except DamagedError:
                 return self.size
+            if block == bytes(len(block)):  # This comparison is much faster than the search.
+                offset += WINDOW_BYTES
+                continue
             for candidate in _RECORD_START.finditer(block):
                 position = candidate.start() - 4  # The 4-byte length precedes the type letter.
                 length_field = block[position : position + 4]
