@@ -68,19 +68,28 @@ def disable_gc_and_ca_loading() -> None:
 
 
 def die_with_parent() -> None:
-    """Ask the Linux kernel to send SIGKILL to this process when its parent exits.
+    """Kill this process when its parent exits, even if it is paused. This works only on Linux.
 
-    SIGKILL also terminates a paused process, which cannot read a pipe or handle a signal. Call this
-    function early. If the parent has already exited, only `ShutdownRequests` detects that.
+    The kernel also sends the parent-death signal when only the thread that started this process
+    ends, so that signal can't be SIGKILL. SIGCONT resumes a paused process, and its handler then
+    checks whether the parent process is gone.
+
+    Call this function early. If the parent has already exited, only `ShutdownRequests` detects that.
     """
     if sys.platform != "linux":
         return
     import ctypes  # The import is slow, and only child processes need it.
 
     parent = os.getppid()
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    if os.getppid() != parent:
-        os._exit(1)
+
+    def die_if_orphaned(*_: object) -> None:
+        if os.getppid() != parent:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    signal.signal(signal.SIGCONT, die_if_orphaned)
+    signal.siginterrupt(signal.SIGCONT, False)  # Resuming must not interrupt LMDB's system calls.
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGCONT)
+    die_if_orphaned()
 
 
 def new_event_loop() -> asyncio.AbstractEventLoop:

@@ -12,7 +12,8 @@ import socket
 import subprocess
 import sys
 from collections.abc import Generator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from time import monotonic, sleep
 from typing import Any
@@ -25,6 +26,7 @@ from cluster.runtime.node_log import configure_logging
 from cluster.runtime.option_checks import warn_if_unauthenticated
 from cluster.runtime.options import NodeOptions
 from cluster.runtime.process import NodeFailure, run
+from tests.compat.support import Node
 from tests.runtime.failures import INVALID_OPTIONS
 
 ENDS_S = 5.0
@@ -213,6 +215,19 @@ os.kill(os.getpid(), signal.SIGKILL)
     while _is_running(orphan):
         assert monotonic() < deadline
         sleep(0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_a_guarded_node_outlives_the_thread_that_started_it(tmp_path: Path) -> None:
+    with ExitStack() as cleanup:
+        with ThreadPoolExecutor(1) as thread:
+            starting = thread.submit(cleanup.enter_context, node(tmp_path, "--stdin-guard"))
+            process, ready = starting.result()
+        assert Node(process.pid, ready["gossip"], ready["window"]).get("/healthz")[0] == 200
+        assert process.stdin is not None
+        process.stdin.close()
+        assert process.wait(60) == 0
 
 
 def _is_running(pid: int) -> bool:
