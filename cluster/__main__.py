@@ -161,7 +161,7 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
     data = Path(options.data)
     if options.restored:
         unmark_directory_stale(data)
-    return Store(data, options.name, options.cluster, config.ring.partitions)
+    return Store(data, options.name, options.cluster, config.ring.partitions, trace_crashes=True)
 
 
 async def _run_with_room_worker(

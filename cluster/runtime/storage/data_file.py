@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import logging
 import os
 from pathlib import Path
 from typing import Final
@@ -32,15 +33,51 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
         last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
     if len(last_page) == page_bytes and any(last_page):
         return
+    if problem := _find_damage(path):
+        env.close()
+        raise lmdb.CorruptedError(problem)
+    if len(last_page) < page_bytes:
+        os.truncate(file, last_page_at + page_bytes)
+
+
+def verify_after_crash(path: Path) -> None:
+    """Raise `StoreError` if the data file is damaged. LMDB doesn't open the file for this check."""
+    file = path / "data.mdb"
+    try:
+        size = file.stat().st_size if file.exists() else 0
+        if not size:
+            return
+        logging.getLogger("masterless").warning(
+            "the previous process crashed; verifying %s (%.1f MB)", file, size / 1e6
+        )
+        if _find_damage(path):
+            raise _damaged_file_error(path)
+    except OSError as error:
+        raise classify_os_error(path, error) from None
+
+
+def _find_damage(path: Path) -> str:
+    """Read every page that is in use, and describe the first problem. Return "" if there is none."""
     try:
         problems = verify(str(path))
     except VerifyError as error:
-        problems = [str(error)]
-    if problems:
-        env.close()
-        raise lmdb.CorruptedError(problems[0])
-    if len(last_page) < page_bytes:
-        os.truncate(file, last_page_at + page_bytes)
+        return str(error)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        return str(error)  # Through LMDB's memory map, an unreadable sector causes SIGBUS.
+    return problems[0] if problems else ""
+
+
+def _damaged_file_error(path: Path) -> StoreError:
+    return StoreError(
+        f"{path / 'data.mdb'} is damaged, so the node cannot start from it. To rebuild the node "
+        "from the other replicas, rename the file to data.mdb.damaged, and restart the node with "
+        "--join and the gossip address of a running node (`up` does that automatically). Keep the "
+        "file until `status` reports a healthy cluster. If no other node has the data, restore a "
+        "backup instead.",
+        kind="store-damaged",
+    )
 
 
 def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
@@ -49,8 +86,7 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     """
     text = str(error)
     if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
-        advice = "Move the file away and restart the node. The other nodes will restore its data."
-        return StoreError(f"{path / 'data.mdb'} is damaged. {advice}", kind="store-damaged")
+        return _damaged_file_error(path)
     for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
         if os.strerror(number) in text:
             return classify_os_error(path, OSError(number, text))

@@ -20,6 +20,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, Final
@@ -29,7 +30,12 @@ import lmdb
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.inputs import CorruptionKind
 from cluster.runtime import clock
-from cluster.runtime.storage.data_file import classify_lmdb_error, open_lmdb_and_tables
+from cluster.runtime.storage.crash_trace import CrashTrace, has_crashed
+from cluster.runtime.storage.data_file import (
+    classify_lmdb_error,
+    open_lmdb_and_tables,
+    verify_after_crash,
+)
 from cluster.runtime.storage.datadir import (
     NodeIdentity,
     acquire_directory_lock_fd,
@@ -107,21 +113,28 @@ COMMIT_DELAY_MAX_S: Final = 0.005
 class Store:
     """A node's persistent storage. Commits run in a background thread, and all other operations run
     in the thread that opened the store.
+
+    With `trace_crashes`, the store records a crash of the process in its directory. Only one store
+    per process can do that.
     """
 
-    def __init__(self, path: Path, name: str, cluster: str, partitions: int) -> None:
+    def __init__(
+        self, path: Path, name: str, cluster: str, partitions: int, *, trace_crashes: bool = False
+    ) -> None:
         self._path = path
-        self._lock = acquire_directory_lock_fd(path)
-        try:
+        with ExitStack() as cleanup:
+            cleanup.callback(os.close, acquire_directory_lock_fd(path))
             self.identity = verify_owner_and_bump_epoch(
                 path, NodeIdentity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
+            if has_crashed(path):
+                verify_after_crash(path)
+            if trace_crashes:
+                cleanup.callback(CrashTrace(path).close)
             self._env, self._records, self._hints, self._meta = open_lmdb_and_tables(path)
+            cleanup.callback(self._env.close)
             self._counts = self._count_keys_by_partition(partitions)
-        except BaseException:
-            # Release the directory lock, regardless of why opening failed.
-            os.close(self._lock)
-            raise
+            self._cleanup = cleanup.pop_all()
         self.epoch = self.identity.epoch
         self.health = DiskHealth(path, self._call_in_loop)
         self._commits = 0
@@ -216,8 +229,7 @@ class Store:
             self._work.put(None)
             self._thread.join()
         self._close_read_transaction()
-        self._env.close()
-        os.close(self._lock)
+        self._cleanup.close()
 
     # --- writing -------------------------------------------------------------------------------
 

@@ -273,6 +273,10 @@ def _recovery_advice(report: Status) -> list[str]:
             lines.append(
                 f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
             )
+            lines.append(
+                "If a node then reports that its data.mdb is damaged, follow the steps in that "
+                "message to rebuild the node."
+            )
         lines.append(
             f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
         )
