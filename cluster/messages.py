@@ -272,6 +272,8 @@ class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):
     """If the key wasn't found, the unreachable members that together could have accepted a write to
     it.
     """
+    hints_for: tuple[NodeId, ...] = ()
+    """For a read of one node's own record, the nodes for which it stores a hint for the key."""
 
 
 ErrorCode = Literal[

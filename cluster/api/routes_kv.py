@@ -121,18 +121,18 @@ async def read_local_replica(node: ServedNode, key: bytes, request: HttpRequest)
     if request.parse_query("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
-    return json_response(
-        replica_to_json(response.replicas[0], response.primaries > 0, response.versions)
-    )
+    name, is_owner = response.replicas[0], response.primaries > 0
+    return json_response(replica_to_json(name, is_owner, response.versions, response.hints_for))
 
 
-def replica_to_json(node: NodeId, is_owner: bool, versions: Versions) -> ReplicaJson:
+def replica_to_json(
+    node: NodeId, is_owner: bool, versions: Versions, hints_for: tuple[NodeId, ...] = ()
+) -> ReplicaJson:
     """Describe the versions of a key that one node stores. The result is the response body for a
     read with `?here=1`.
     """
-    return ReplicaJson(
-        node, is_owner, versions.context, tuple(map(_sibling_metadata_json, versions.siblings))
-    )
+    siblings = tuple(map(_sibling_metadata_json, versions.siblings))
+    return ReplicaJson(node, is_owner, versions.context, siblings, hints_for)
 
 
 def _sibling_metadata_json(sibling: Sibling) -> SiblingJson:

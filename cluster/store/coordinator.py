@@ -166,7 +166,8 @@ class Coordinator:
         partition = partition_of(key, ring.partitions)
         is_owner = self._out.name in ring.owners[partition]
         versions = self._replica.read(partition, key)
-        return ReadResponse(versions, (self._out.name,), 1 if is_owner else 0)
+        hints_for = self._replica.hint_targets(partition, key)
+        return ReadResponse(versions, (self._out.name,), int(is_owner), hints_for=hints_for)
 
     def _check_request(self, request: DataRequest) -> Refusal | None:
         config, architecture = self._config, self._out.config.architecture.kind

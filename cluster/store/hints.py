@@ -146,6 +146,13 @@ class Hints:
         """Return whether this node has a pending hint for the key, for any target."""
         return (partition, key) in self._target_counts
 
+    def targets_for(self, partition: int, key: bytes) -> tuple[NodeId, ...]:
+        """Return the nodes for which this node has a pending hint for the key."""
+        if not self.has_hint(partition, key):
+            return ()
+        location = (partition, key)
+        return tuple(sorted(t for t, hints in self._hints_by_target.items() if location in hints))
+
     def count_for_target(self, target: NodeId) -> int:
         return len(self._hints_by_target.get(target, ()))
 

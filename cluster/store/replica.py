@@ -179,6 +179,10 @@ class Replica:
         record = self._records.load(partition, key)
         return record.versions if record is not None else EMPTY
 
+    def hint_targets(self, partition: int, key: bytes) -> tuple[NodeId, ...]:
+        """Return the nodes to which this node still has to deliver a key."""
+        return self._hints.targets_for(partition, key)
+
     def owns(self, partition: int) -> bool:
         """Return whether this node owns the partition in its current ring."""
         return self._placement.owns(partition)

@@ -180,6 +180,7 @@ class TutorialApp(MasterlessApp):
         """
         if self.session is None:
             return
+        self.session.reader_key = self.keys.followed_key
         state = self.session.state
         is_due = state.next_action == "act" and not state.step.is_challenge
         action = state.step.action if is_due else None
@@ -456,9 +457,7 @@ class TutorialApp(MasterlessApp):
         view, picture = displayed_diagram(session.state), None
         position_us = self.animations.update_position_us(view, monotonic(), frozen=False)
         if view is not None:
-            picture = StepDiagram(
-                view, session.copies, looped_animation_data(self.animations.film, position_us)
-            )
+            picture = StepDiagram(view, looped_animation_data(self.animations.film, position_us))
         frame, self._pages = paint_lesson(
             scene, (width, height), session.state, picture, self._page, session.wait_description
         )

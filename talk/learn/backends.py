@@ -48,6 +48,10 @@ class LessonBackend(TalkBackend, Steppable, Protocol):
         """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
         ...
 
+    def observe_key(self, key: str) -> None:
+        """Report what each node stores for a key as facts, instead of any earlier key."""
+        ...
+
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         """Return the data that each node stores for a key. This method is read-only."""
         ...
@@ -148,6 +152,10 @@ class SimulatedLessonBackend(SimulatedBackend):
 
     async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         return self._apply_user_action(request)
+
+    def observe_key(self, key: str) -> None:
+        if self._watched is not None:
+            self._watched.copies.follow(key)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (watched := self._watched) is None:

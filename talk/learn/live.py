@@ -31,6 +31,7 @@ from tui.dashboard.key_inspector import read_replica
 from tui.draw.themes import AppearanceOptions
 from tui.fullscreen.runner import run_full_screen
 from tui.keys import PROGRAM
+from tui.sources.copy_poller import LOCAL_INTERVAL_S
 from tui.sources.http_keys import HttpKeyStore
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums
@@ -76,6 +77,11 @@ class LiveLessonBackend(LiveBackend):
         if self._demo is None:
             raise LabError(NO_CLUSTER)
         return await self._demo.apply_fault(request)
+
+    def observe_key(self, key: str) -> None:
+        if self._live is not None:
+            self._live.copies.interval_s = LOCAL_INTERVAL_S
+            self._live.copies.follow(key)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:

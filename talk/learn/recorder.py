@@ -103,11 +103,11 @@ async def record_lesson(
     selection, due = EMPTY_SELECTION, 0
     position: object = None
 
-    def frames_of(view: Diagram, scene: Scene, session: LessonSession) -> list[ClipFrame]:
+    def frames_of(view: Diagram, scene: Scene) -> list[ClipFrame]:
         positions = range(0, OVERLAY_LOOP_US, FRAME_US) if view.kind == "overlay" else (0,)
         return [
             row_store.render_and_store(
-                scene, StepDiagram(view, session.copies, looped_animation_data(film, position))
+                scene, StepDiagram(view, looped_animation_data(film, position))
             )
             for position in positions
         ]
@@ -121,7 +121,7 @@ async def record_lesson(
         if view is None or state.phase == "preparing" or (now < due and position == before):
             return
         due, key = now + FRAME_US, view.options.get("key", "")
-        if key and view.kind == "cluster" and steps is None and key not in session.copies:
+        if key and view.kind == "cluster" and steps is None and (cluster.followed.key != key):
             return
         selection = update_saved_traces(selection, cluster, now, key, None)
         acted = state.step.cue is not None and (state.showing_result or state.phase == "running")
@@ -135,7 +135,7 @@ async def record_lesson(
                 story_selection=selection,
                 stepping=None if steps is None else StepModeView(steps),
             )
-            clip += frames_of(view, conceal_predictions(scene, state), session)
+            clip += frames_of(view, conceal_predictions(scene, state))
 
     state = await run_lesson(lesson, backend, page_delay_us=READING_US, on_tick=record)
     return RecordedLesson(state, clips)

@@ -48,7 +48,6 @@ from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.sheets.sheet import centered_box
 from tui.screens.stepping.screen import paint_banner, paint_compact_layout
 from tui.screens.stepping.sequence import paint_sequence
-from tui.view.key_inspection import KeyCopy
 
 PREDICT_FIRST: Final = "The status is hidden while you predict."
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
@@ -69,7 +68,6 @@ class StepDiagram(NamedTuple):
     """A step's diagram, with the additional data that it needs beyond the dashboard's scene."""
 
     view: Diagram
-    copies: dict[str, tuple[KeyCopy, ...]]
     playing: DiagramData
 
 
@@ -205,9 +203,7 @@ def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram
     match picture.view.kind:
         case "cluster":
             versions = picture.view.options.get("panel") == "versions"
-            paint_key_panel(
-                frame, scene, box, key, picture.copies.get(key, ()), show_versions=versions
-            )
+            paint_key_panel(frame, scene, box, key, show_versions=versions)
         case "ring" if picture.view.options.get("panel") == "address":
             paint_key_hash_panel(frame, scene, box, picture.view.options)
         case "ring":

@@ -21,12 +21,9 @@ from talk.stage.evidence import KeyActivity
 from talk.stage.performance import RunningTalk, SlideOutcome
 from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.agreement import live_observers
-from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums
 
 TICK_US: Final = 100 * MS
-POLL_US: Final = 400 * MS
-"""Interval between two queries for the replicas of the step's key, in microseconds."""
 UNKNOWN_US: Final = 5 * SECOND
 """Microseconds after the end of a cue within which a claim must become measurable."""
 STILL_TICKS: Final = 3
@@ -79,10 +76,8 @@ class LessonSession:
         # With eager tasks, a simulated cluster starts before this returns.
         if listener is not None:
             self.performance.listeners.append(listener)
-        self.copies: dict[str, tuple[KeyCopy, ...]] = {}
-        """What each node stores for the key of the step on the screen."""
-        self._poll: asyncio.Task[None] | None = None
-        self._polled_at = 0
+        self.reader_key = ""
+        """The key that the reader follows. It is observed during steps that have no key."""
         self._exited = frozenset[NodeId]()
         self.is_starting = True
         """Whether the cluster is starting, or is still transferring its initial partitions."""
@@ -144,14 +139,13 @@ class LessonSession:
         performance, state = self.performance, self.state
         self._mark_stale_reads()
         if performance.slide_claims is not None:
-            keys = KeyActivity(self.operations, self.copies, self.backend.stepping)
+            keys = KeyActivity(self.operations, self.backend.stepping)
             performance.slide_claims.set_key_activity(keys)
         performance.tick()
         if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
-            self.copies = {}
             return
         self.is_starting = False
-        self._poll_key_replicas()
+        self._observe_key()
         self._detect_node_exits()
         if state.phase == "preparing":
             self._continue_cluster_rebuild()
@@ -237,7 +231,7 @@ class LessonSession:
         return StepOutcome(results, self.operations, error)
 
     def _outcome_while_single_stepping(self, error: str) -> StepOutcome | None:
-        """Decide the claims of a step that ends in step mode, once its replicas have been polled."""
+        """Decide the claims of a step that ends in step mode, once its facts have been folded."""
         performance = self.performance
         self._still_ticks += 1
         if self._still_ticks < STILL_TICKS or performance.slide_claims is None:
@@ -245,18 +239,10 @@ class LessonSession:
         performance.slide_claims.evaluate_end_claims(performance.view, self.backend.now)
         return StepOutcome(performance.claim_results, self.operations, error)
 
-    def _poll_key_replicas(self) -> None:
+    def _observe_key(self) -> None:
         index = self.performance.director.place if self.state.phase != "ready" else self.state.shown
-        key, now = self.state.lesson.steps[index].tracked_key, self.backend.now
-        if not key or (self._poll is not None and not self._poll.done()):
-            return
-
-        async def poll() -> None:
-            self.copies = {key: await self.backend.read_replicas(key)}
-
-        is_due = abs(now - self._polled_at) >= POLL_US or self.backend.stepping is not None
-        if key not in self.copies or is_due:
-            self._polled_at, self._poll = now, asyncio.create_task(poll())
+        if key := self.state.lesson.steps[index].tracked_key or self.reader_key:
+            self.backend.observe_key(key)
 
     async def advance_one_tick(self) -> None:
         """Let one tick of cluster time pass."""
@@ -265,7 +251,4 @@ class LessonSession:
         self.tick()
 
     async def stop(self) -> None:
-        if self._poll is not None:
-            self._poll.cancel()
-            await asyncio.wait([self._poll])
         await self.performance.stop()

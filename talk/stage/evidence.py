@@ -40,7 +40,6 @@ from cluster.values.snapshot import RingTable
 from cluster.values.steps import StepState
 from tui.status.state.coverage import most_common_ring
 from tui.status.stories.sequence import SequenceDiagram
-from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
@@ -70,12 +69,9 @@ UNKNOWN: Final = MeasuredValue(None)
 
 
 class KeyActivity(Struct, frozen=True):
-    """The reads and writes that one step of a lesson has sent, and the data that each node stores
-    for the step's key.
-    """
+    """The reads and writes that one step of a lesson has sent."""
 
     operations: tuple[KeyOperation, ...] = ()
-    copies: dict[str, tuple[KeyCopy, ...]] = {}
     steps: StepState | None = None
     """The state of step mode, or None if it is off."""
 

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.values.steps import ANY, Fate, StepMessage
 from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
-from tui.status.details.key_detail import compare_with_replicas
+from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import KeyOperation
@@ -69,17 +69,22 @@ def _count_kills_and_pauses(evidence: ClusterStats, _args: MeasureArgs) -> Measu
     return MeasuredValue(evidence.since.counts["stops"], 1)
 
 
+def _responding_copies(evidence: ClusterStats, key: str) -> list[NodeCopy]:
+    copies = key_copies(evidence.view, key, evidence.view.at).nodes.values()
+    return [copy for copy in copies if copy.state != "unknown" and not copy.last_known]
+
+
 def _count_up_to_date_replicas(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
-    copies = evidence.since.keys.copies.get(args[0], ())
-    newest = sum(compare_with_replicas(copy, copies) == "newest" for copy in copies)
-    return MeasuredValue(newest, len(copies), "nodes")
+    copies = _responding_copies(evidence, args[0])
+    newest = sum(copy.state in ("current", "siblings") for copy in copies)
+    return MeasuredValue(newest, len(evidence.view.nodes) if copies else 0, "nodes")
 
 
 def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     node, key = args
-    for copy in evidence.since.keys.copies.get(key, ()):
-        if copy.node == node and copy.held is not None:
-            return MeasuredValue(len(copy.held.siblings), 1)
+    for copy in _responding_copies(evidence, key):
+        if copy.node == node:
+            return MeasuredValue(len(copy.values), 1)
     return UNKNOWN
 
 

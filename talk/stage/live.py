@@ -71,6 +71,7 @@ class LiveBackend:
         self.seed = seed
         self.players = workers or ExperimentWorkers(seed)
         self._demo: Demo | None = None
+        self._live: LiveSource | None = None
         self._need: ClusterSpec | None = None
         self._master: NodeId | None = None
         """The node that was the master when the slide first referred to `master`."""
@@ -147,7 +148,7 @@ class LiveBackend:
         return await demo.lab.wait_until_serving() and await demo.lab.wait_for_hint_delivery()
 
     async def _start_cluster(self, spec: ClusterSpec) -> None:
-        live = LiveSource()
+        self._live = live = LiveSource()
 
         def on_fact(fact: Fact) -> None:
             self._observe_fact(fact)
@@ -256,6 +257,7 @@ class LiveBackend:
     # --- shutdown --------------------------------------------------------------------------------
 
     async def _stop_cluster(self) -> None:
+        self._live = None
         follow_task, self._follow_task = self._follow_task, None
         if follow_task is not None:
             follow_task.cancel()

@@ -171,6 +171,7 @@ class MasterlessApp(FullScreenApp):
         """Apply newly arrived facts to the view, and repaint if the frame might have changed."""
         self.steps.sync_with_simulator()
         self._pacer.advance_view_and_playback()
+        self.keys.announce_key_switch()
         if not (
             self.faults.is_injecting or self.faults.awaits_confirmation or self.keys.operations.busy
         ):
@@ -234,7 +235,7 @@ class MasterlessApp(FullScreenApp):
             filter=self.command_line.filter_text,
             scroll=selection.scroll,
             typing=self.command_line.input_line or self.keys.inspector.prompt_line,
-            followed_key=self.keys.followed_key,
+            followed_key=self.keys.key_chosen_by(shown),
             writable=self.keys.operations.store is not None,
             operation=self.keys.operations.latest,
             partition=selection.partition,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from typing import Final, Literal
 
 from msgspec.structs import replace
@@ -26,6 +27,7 @@ from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
 from tui.status.stories.story_selection import update_saved_traces
 from tui.status.text.quorums import quorum_error, quorum_rule
+from tui.view.followed_key import key_switch_text
 from tui.view.key_operation import KeyOperation, Quorums, describe_operation, timeline_label
 
 RECENT_KEYS_MAX: Final = 5
@@ -36,15 +38,41 @@ class KeyValueControls:
     def __init__(self, state: DashboardState, feed: FactFeed, options: DashboardOptions) -> None:
         self._state, self._feed = state, feed
         self.followed_key = ""
+        """The key that the user has chosen, or an empty string."""
+        self._followed_since = 0
+        self._observe: Callable[[str], None] = lambda _key: None
+        self._announced_switch = ""
         self.recent_keys: tuple[str, ...] = ()
         self.write_count = 0
         self.quorums = Quorums()
         self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
         self.operations = KeyOperationRunner(options.store, self._on_operation)
 
+    def attach_observer(self, observe: Callable[[str], None]) -> None:
+        """Set the function that makes the source report what the nodes store for a key."""
+        self._observe = observe
+        if self.followed_key:
+            observe(self.followed_key)
+
+    def key_chosen_by(self, shown: int) -> str:
+        """Return the user's key, unless the display shows a time before the user chose that key."""
+        is_past = not self._feed.playback.is_following_live
+        return "" if is_past and shown < self._followed_since else self.followed_key
+
+    def announce_key_switch(self) -> None:
+        """Show a notice if the demo has just switched to another key."""
+        followed = self._feed.view.followed
+        if followed.replaces and followed.key != self._announced_switch:
+            self._announced_switch = followed.key
+            self._state.queue_notice(key_switch_text(followed.key, followed.replaces))
+
     def track_key(self, key: str) -> None:
         """Select a stored key for all screens to track."""
+        if key != self.followed_key:
+            is_live = self._feed.playback.is_following_live
+            self._followed_since = self._feed.live_time() if is_live else 0
         self.followed_key = key
+        self._observe(key)
         self.recent_keys = tuple(dict.fromkeys((key, *self.recent_keys)))[:RECENT_KEYS_MAX]
         self.inspector.show_key(key)
         trace = replace(self._state.selection.look, story=None, step=None, only=None)
@@ -118,6 +146,6 @@ class KeyValueControls:
         simulation = self._feed.simulation if self._feed.playback.is_following_live else None
         speed = simulation.state().speed if simulation else None
         selection = self._state.selection
-        trace = update_saved_traces(selection.look, view, shown, self.followed_key, speed)
+        trace = update_saved_traces(selection.look, view, shown, self.key_chosen_by(shown), speed)
         if trace is not selection.look:
             self._state.selection = replace(selection, look=trace)

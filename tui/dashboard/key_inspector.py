@@ -163,16 +163,12 @@ class KeyInspector:
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
     def _init_keys_tab(self, scene: Scene) -> None:
-        """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display a default
-        key. The list of keys is filled only once, so that its entries don't shift while the user is
+        """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display the demo's
+        key, or no key. The list of keys is filled only once, so that its entries don't shift while the user is
         choosing.
         """
         if not self._followed:
-            from tui.screens.panels.followed import (
-                highlighted_key,  # Not needed for the first frame.
-            )
-
-            key = highlighted_key(scene) or next(iter(recently_used_keys(scene.view.trace, 1)), "")
+            key = scene.view.followed.key
             self.seen = KeyInspection(key, self.seen.typing, self.seen.why_not)
         self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
 

@@ -98,7 +98,8 @@ class Shortcuts:
         then asked to press the shortcut again to confirm.
         """
         scene, key = self.host.displayed_scene(), BY_ACTION[action]
-        node = choose_coordinator(scene.view, scene.now, scene.followed_key, None)
+        followed_key = scene.followed_key or scene.view.followed.key
+        node = choose_coordinator(scene.view, scene.now, followed_key, None)
         if node is None or not is_available(key, replace(scene, selected=node)):
             return False
         self.state.selection = replace(self.state.selection, selected=node)

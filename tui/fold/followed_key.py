@@ -6,14 +6,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import MS
+from cluster.config import MS, ArchitectureName
 from cluster.facts import CopyObserved, KeyFollowed
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
-from tui.view.followed_key import FollowedKey, ObservedCopy
+from cluster.values.versions import Context, ReplicaJson, join_contexts
+from tui.view.followed_key import FollowedKey, ObservedCopy, includes, key_switch_text
+from tui.view.format import Phrase
 
 LATE_US: Final = 700 * MS
 """Delay after which a version counts as missed. Replication and polling take less time."""
+_REPLACES_RECORDS: Final = ("failover", "majority")
+"""The architectures in which a write replaces a record instead of merging with it."""
 
 
 def follow_key(followed: FollowedKey, at: int, chosen: KeyFollowed) -> FollowedKey:
@@ -23,24 +26,53 @@ def follow_key(followed: FollowedKey, at: int, chosen: KeyFollowed) -> FollowedK
     return FollowedKey(chosen.key, since=at, replaces=chosen.replaces)
 
 
-def apply_copy(followed: FollowedKey, at: int, observed: CopyObserved) -> FollowedKey:
+def describe_key_switch(chosen: KeyFollowed, *_context: object) -> Phrase | None:
+    """Return the log line for a switch that the user didn't ask for."""
+    return Phrase(key_switch_text(chosen.key, chosen.replaces)) if chosen.replaces else None
+
+
+def apply_copy(
+    followed: FollowedKey, at: int, observed: CopyObserved, architecture: ArchitectureName
+) -> FollowedKey:
     """Return the state after one node's storage was observed."""
     if observed.key != followed.key:
         return followed
-    old = followed.copies.get(observed.subject, ObservedCopy())
-    held = observed.held
+    copies, name, held = dict(followed.copies), observed.subject, observed.held
+    old = copies.get(name, ObservedCopy())
     if held is None:
-        new = replace(old, responds=False)
+        copies[name] = replace(old, responds=False)
     elif old.held is not None and old.held.context == held.context:
-        new = replace(old, held=held, responds=True)
+        copies[name] = replace(old, held=held, responds=True)
     else:
-        is_late = old.held is not None and _was_missed(followed, old.held, held, at)
-        new = ObservedCopy(held, changed_at=at, caught_up_at=at if is_late else 0)
-    return replace(
-        followed,
-        copies={**followed.copies, observed.subject: new},
-        was_stored=followed.was_stored or (held is not None and bool(held.siblings)),
-    )
+        has_master = architecture in _REPLACES_RECORDS
+        is_late = _was_missed(followed, old, held, at, is_numbered_by_master=has_master)
+        caught_up_at = at if is_late else 0
+        copies[name] = ObservedCopy(held, at, caught_up_at=caught_up_at, history=held.context)
+        if held.context and has_master:
+            _remember_earlier_writes(copies, name, old)
+    was_stored = followed.was_stored or (held is not None and bool(held.siblings))
+    return replace(followed, copies=copies, was_stored=was_stored)
+
+
+def _remember_earlier_writes(
+    copies: dict[NodeId, ObservedCopy], name: NodeId, old: ObservedCopy
+) -> None:
+    """Complete the history of the record that has just replaced `old` on one node."""
+    new = copies[name]
+    holders = [n for n, copy in copies.items() if _context_of(copy) == _context_of(new)]
+    history: Context = {}
+    for holder in holders:
+        history = join_contexts(history, copies[holder].history)
+    if new.caught_up_at and len(holders) > 1 and not includes(history, _context_of(old)):
+        copies[name] = replace(new, dropped=old.held)
+    else:
+        history = join_contexts(history, old.history)
+    for holder in holders:
+        copies[holder] = replace(copies[holder], history=history)
+
+
+def _context_of(copy: ObservedCopy) -> Context:
+    return copy.held.context if copy.held is not None else {}
 
 
 def apply_wipe(followed: FollowedKey, at: int, name: NodeId) -> FollowedKey:
@@ -52,12 +84,21 @@ def apply_wipe(followed: FollowedKey, at: int, name: NodeId) -> FollowedKey:
     return replace(followed, copies={**followed.copies, name: wiped})
 
 
-def _was_missed(followed: FollowedKey, old: ReplicaJson, new: ReplicaJson, at: int) -> bool:
-    """Return whether `new` adds a version that another node has stored for some time."""
-    added = {(s.actor, s.counter) for s in new.siblings if old.context.get(s.actor, 0) < s.counter}
+def _was_missed(
+    followed: FollowedKey,
+    old: ObservedCopy,
+    new: ReplicaJson,
+    at: int,
+    *,
+    is_numbered_by_master: bool,
+) -> bool:
+    """Return whether a node that receives `new` has been outdated for some time."""
+    if old.held is None or not new.context:
+        return False
     for copy in followed.copies.values():
-        if copy.held is None or at - copy.changed_at < LATE_US:
-            continue
-        if any((sibling.actor, sibling.counter) in added for sibling in copy.held.siblings):
+        has_what_arrived = includes(new.context, _context_of(copy)) and bool(copy.history)
+        is_news = has_what_arrived and not includes(old.history, copy.history)
+        if is_news and at - copy.changed_at >= LATE_US:
             return True
-    return False
+    # The other replicas might just have been written again. A master numbers the writes of all keys.
+    return not is_numbered_by_master and sum(new.context.values()) - sum(old.history.values()) > 1

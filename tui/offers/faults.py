@@ -15,6 +15,8 @@ from tui.keys import BY_ACTION, has_cut_links, is_available, is_isolated, node_t
 from tui.names import Action
 from tui.offers.model import Offer, OpenSubmenu, ReplaceCuts
 from tui.scene import Scene
+from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.system import has_left
 from tui.view.model import ClusterView
 
@@ -84,9 +86,21 @@ def cut_offers(scene: Scene) -> list[Offer]:
 def split_offers(scene: Scene) -> Iterator[Offer]:
     """Yield the offer that divides an intact network into halves."""
     if _can_split(scene) and not has_cut_links(scene.view):
-        members = _members(scene.view)
-        fault = FaultAction("partition", members[: len(members) // 2])
+        fault = FaultAction("partition", _smaller_half(scene))
         yield Offer("split", "Split the network", "cluster", fault)
+
+
+def _smaller_half(scene: Scene) -> tuple[NodeId, ...]:
+    """Return the first half of adjacent nodes that separates the replicas of the followed key."""
+    view, members = scene.view, _members(scene.view)
+    size = len(members) // 2
+    halves = [members[start : start + size] for start in range(len(members) - size + 1)]
+    if key := scene.followed_key or view.followed.key:
+        _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, scene.now))
+        for half in halves:
+            if 0 < len(set(half).intersection(owners)) < len(owners):
+                return half
+    return halves[0]
 
 
 def _can_split(scene: Scene) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.versions import Context, ReplicaJson
 
 
 class ObservedCopy(Struct, frozen=True, gc=False):
@@ -24,6 +24,12 @@ class ObservedCopy(Struct, frozen=True, gc=False):
     """Whether the node's disk was erased, and the node hasn't received the key since."""
     caught_up_at: int = 0
     """The time at which the node received these versions, if other nodes had them well before."""
+    history: Context = {}
+    """The writes that led to the record, as a version vector. This is the record's own context,
+    except that a master's records name only their last write, so the earlier ones are remembered.
+    """
+    dropped: ReplicaJson | None = None
+    """The node's previous record, if a master replaced it with one that doesn't descend from it."""
 
 
 class FollowedKey(Struct, frozen=True, gc=False):
@@ -37,3 +43,15 @@ class FollowedKey(Struct, frozen=True, gc=False):
     """The earlier key, if the demo switched because a fault missed all replicas of that key."""
     was_stored: bool = False
     """Whether any node has been seen with a value."""
+    written_at: int = 0
+    """The start of the latest traced write of the key, or 0 if there was none."""
+
+
+def includes(history: Context, other: Context) -> bool:
+    """Return whether one version vector contains every write of another."""
+    return all(history.get(actor, 0) >= count for actor, count in other.items())
+
+
+def key_switch_text(key: str, replaces: str) -> str:
+    """Explain why the demo follows `key` instead of its earlier key."""
+    return f"Now following {key}, because this fault doesn't affect {replaces}."

@@ -45,6 +45,16 @@ class Setup(Struct, frozen=True, tag="setup"):
     """Number of replicas of each key (N). The default quorums are a majority of them."""
     partitions: int = 0
     """Number of partitions, or 0 to choose it by the size of the cluster."""
+    background_writes: bool = False
+    """Whether a client writes the demo key every few seconds. Links of earlier releases ran without."""
+
+
+class ObserveKey(Struct, frozen=True, tag="observe"):
+    """A command to report what each node stores for `key` from now on. It doesn't affect the
+    simulation, so it is not part of a link.
+    """
+
+    key: str
 
 
 class AdvanceTime(Struct, frozen=True, tag="play"):
@@ -94,7 +104,9 @@ class Replay(Struct, frozen=True, tag="replay"):
     to: int
 
 
-SimCommand = Setup | Replay | AdvanceTime | StepOnce | Rewind | ReplicaQuery | UserAction
+SimCommand = (
+    Setup | Replay | AdvanceTime | StepOnce | Rewind | ReplicaQuery | ObserveKey | UserAction
+)
 
 
 RejectionCode = Literal[

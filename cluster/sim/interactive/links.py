@@ -215,7 +215,7 @@ def _parse_setup(url_params: dict[str, str]) -> Setup:
             value = values[name] = msgspec.convert(text, types[name], strict=False)
         except msgspec.ValidationError:
             raise ReplayLinkError(f"{text[:40]!r} is not a valid value for {name}") from None
-        if isinstance(value, int | float):
+        if isinstance(value, int | float) and not isinstance(value, bool):
             least, most = RANGES[name]
             if not least <= value <= most or value != int(value):
                 raise ReplayLinkError(f"{name} must be a whole number from {least} to {most:,}")

@@ -36,6 +36,8 @@ TIMEOUT_US: Final = 12 * SECOND
 """Time until a request is abandoned. It covers a read and a write that both reach a node's deadline."""
 LINGER_US: Final = 2 * SECOND
 """Time after a result during which late messages, such as hints, still belong to the request."""
+BACKGROUND_NUMBER: Final = -1_000_000
+"""The number of a background write. It is below the numbers of a link's requests."""
 
 
 class ManualRequest(Struct, frozen=True, tag="request"):
@@ -151,6 +153,11 @@ class ManualRequests:
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
         get = GetRequest(request.key, request.r if is_get else 0, trace=is_get)
         call.request = (ask if is_get else world.ask)(request.node, get, on_read)
+
+    def keep_facts_of(self, key: bytes) -> None:
+        """Treat the facts of a background write like those of a request, which are never sampled."""
+        self._keys[BACKGROUND_NUMBER] = format_key(key)
+        self._world.after(LINGER_US, lambda: self._stop_tracking(BACKGROUND_NUMBER))
 
     def take_results(self) -> list[RequestResult]:
         results, self._results = self._results, []

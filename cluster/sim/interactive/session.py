@@ -48,6 +48,7 @@ from cluster.sim.clients.quiz import QuizClients
 from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
     AdvanceTime,
+    ObserveKey,
     RejectionCode,
     Replay,
     Rewind,
@@ -57,6 +58,7 @@ from cluster.sim.interactive.commands import (
     StepOnce,
     UserAction,
 )
+from cluster.sim.interactive.followed_key import BackgroundWrites, CopyObserver
 from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
 from cluster.sim.interactive.manual_requests import (
     ManualRequest,
@@ -70,7 +72,7 @@ from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.undo import UndoCheckpoints
-from cluster.values.fault_actions import FaultAction, Toggle
+from cluster.values.fault_actions import FaultAction, Toggle, requested_fault
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.steps import StepCommand
@@ -104,6 +106,8 @@ ARCHIVED_RECEIPTS: Final = 256
 HARMLESS: Final[frozenset[LastingFault]] = frozenset({"join", "leave"})
 SLICE_US: Final = (1 * MS, 250 * MS)
 """Minimum and maximum simulated time between two checks of the real clock."""
+KEY_CHOICES_MAX: Final = 100
+"""Number of the user's latest choices of a key that a rewind repeats."""
 STEP_MAX_US: Final = 2 * SECOND
 """Maximum simulated time for one step, in case no fact occurs."""
 
@@ -141,12 +145,17 @@ class InteractiveSim:
         """The membership digest that each node reported last."""
         self._sample_every = 1
         self._slice_us = SLICE_US[0]
-        self.world.watchers.append(self._on_fact)
+        self.copies = CopyObserver(self.world, self._report)
+        self.background = BackgroundWrites(self.world, self.stepper, self.copies, self.requests)
+        self.world.watchers += [self._on_fact, self.copies.on_fact]
         start_cluster(self.world, self.faults, all_names)
         if self._sampled_nodes is not None:
             self.world.after(0, self._emit_cluster_summary)
         self.world.at(START + WORKLOAD_START_US, self.players.start)
         self.world.at(START + WORKLOAD_START_US + SECOND, self.faults.schedule_episodes)
+        if setup.background_writes:
+            self.copies.follow(self.background.writer.key)
+            self.world.at(START + WORKLOAD_START_US, self.background.tick)
 
     # --- time ------------------------------------------------------------------------------------
 
@@ -157,6 +166,8 @@ class InteractiveSim:
         self._sample_every = max(1, command.sample_every)
         world, began = self.world, perf_counter_ns()
         world.marks.clear()  # Only `sim --check` compares them, and they would grow without end.
+        if self.stepper.active:
+            self.copies.refresh()
         while world.now < command.until:
             if len(self.facts) >= FACTS_MAX or self.stepper.active:
                 return False
@@ -214,6 +225,7 @@ class InteractiveSim:
         if not self.stepper.active:
             self._checkpoints.clear()
         self.done.append((at, action))
+        self.copies.refresh()
         return message
 
     def _perform(self, action: UserAction) -> ActionSummary:
@@ -223,7 +235,11 @@ class InteractiveSim:
                 self.world.run(max(self.world.now, START + WORKLOAD_START_US))
             return self.stepper.perform(action)
         if isinstance(action, FaultAction | Toggle):
+            if self.setup.background_writes:
+                self.background.prepare_for(requested_fault(action), len(self.faults.expected))
             return self.stepper.inject_fault(lambda: self.acts.perform(action))
+        if action.kind == "put":
+            self.background.writer.release(action.key.decode(errors="replace"))
         return self.stepper.start_request(
             f"{action.label} through {action.node}", lambda: self.requests.send(action)
         )
@@ -233,12 +249,14 @@ class InteractiveSim:
         already been reported, so they aren't reported again.
         """
         kept = self.done[:-1]
+        observed = self.copies.key, self.copies.fact_count
         if not self._checkpoints.try_restore(len(kept)):
             raise FaultRefusedError("there is no step to undo", "nothing-to-undo")
         for _, action in kept[len(self.done) :]:
             self.apply_action(action)
         self.take_facts()
         self.requests.take_results()
+        self.copies.restart(*observed)
         return "You undid the last step."
 
     def take_facts(self) -> list[Fact]:
@@ -279,6 +297,9 @@ class InteractiveSim:
     def _correct_clock_skew(self, fact: Fact) -> Fact:
         """Correct the times of a node whose clock is skewed, as a dashboard does for a real node."""
         return to_local_time([fact], fact.at - self.world.now)[0]
+
+    def _report(self, fact: Fact) -> None:
+        self.facts.append(fact)
 
     def _on_fact(self, fact: Fact) -> None:
         fact = self._correct_clock_skew(fact)
@@ -400,6 +421,10 @@ class WatchSession:
         """The simulation, or None before the first `Setup`."""
         self._replay_queue: list[tuple[int, UserAction]] = []
         """The actions that remain to be replayed after a rewind."""
+        self._chosen_keys: list[tuple[int, str]] = []
+        """Each key that the user has chosen to observe, with the time of the choice."""
+        self._keys_to_replay: list[tuple[int, str]] = []
+        """The choices that remain to be repeated after a rewind."""
         self._rewind_target = 0
         """Target time of the rewind. New actions are rejected until it is reached."""
         self._restarted = True
@@ -434,11 +459,39 @@ class WatchSession:
                 return replace(
                     self._build_response(), stored=stored_versions(self.simulation.world, command)
                 )
+            case ObserveKey(key):
+                self._keys_to_replay = []
+                self._observe_key(key)
             case Rewind(to):
+                self._plan_key_choices(to)
                 done = [(at, act) for at, act in self.simulation.done if at <= to]
                 self._world = InteractiveSim(self.simulation.setup)
                 self._replay_queue, self._rewind_target, self._restarted = done, to, True
         return self._build_response()
+
+    def _observe_key(self, key: str) -> None:
+        choice = (self.simulation.world.now, key)
+        self._chosen_keys = [*self._chosen_keys, choice][-KEY_CHOICES_MAX:]
+        self.simulation.background.is_followed = False
+        self.simulation.copies.follow(key)
+
+    def _plan_key_choices(self, to: int) -> None:
+        """Prepare a rewind to the time `to`, after which the user's latest key is still observed."""
+        self._keys_to_replay = [(min(at, to), key) for at, key in self._chosen_keys]
+        self._chosen_keys = []
+
+    def _advance_to(self, command: AdvanceTime) -> bool:
+        """Advance like `InteractiveSim.try_advance`, and repeat the choices of keys on the way."""
+        simulation, choices = self.simulation, self._keys_to_replay
+        while choices and choices[0][0] <= command.until:
+            at, key = choices[0]
+            if not (
+                simulation.stepper.active or simulation.try_advance(replace(command, until=at))
+            ):
+                return False
+            choices.pop(0)
+            self._observe_key(key)
+        return simulation.try_advance(command)
 
     def _build_response(
         self,
@@ -462,9 +515,7 @@ class WatchSession:
         # In step mode, only actions advance the time, so the next action is always due.
         while queue and (simulation.stepper.active or queue[0][0] <= command.until):
             at, act = queue[0]
-            if not (
-                simulation.stepper.active or simulation.try_advance(replace(command, until=at))
-            ):
+            if not (self._advance_to(replace(command, until=at)) or simulation.stepper.active):
                 return self._build_response(lagging=True)
             queue.pop(0)
             try:
@@ -474,7 +525,7 @@ class WatchSession:
                 return self._build_response(lagging=behind, error_text=str(error), code=error.code)
             if simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
                 return self._build_response(lagging=bool(queue))
-        return self._build_response(lagging=not simulation.try_advance(command))
+        return self._build_response(lagging=not self._advance_to(command))
 
     def _is_rewinding(self) -> bool:
         if self.simulation.stepper.active:

@@ -191,7 +191,7 @@ async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead(
     assert len(nodes) == 5
     assert not any(overlaps_any(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"
     ring = Diagram("ring", options={"key": "cap", "beside": "cat", "panel": "address"})
-    frame, picture = Frame(80, 11), StepDiagram(ring, {}, DiagramData())
+    frame, picture = Frame(80, 11), StepDiagram(ring, DiagramData())
     paint_step_diagram(frame, Scene(view, view.at, followed_key="cap"), Box(0, 0, 80, 11), picture)
     inside = "".join(line[:36] for line in frame.lines()[1:-1])
     assert ("cat" in inside, "cap" in inside) == (True, True)

@@ -364,6 +364,7 @@ def watch_or_record_simulation(
         rooms=rooms,
         architecture=args.architecture or "masterless",
         replicas=replicas_from_args(args, nodes) or 3,
+        background_writes=nodes <= WATCHED_ALL,
     )
     if recorded is not None:
         from tui.cli.commands.sim_recording import parse_fault_plan, record_simulation

@@ -10,14 +10,14 @@ from __future__ import annotations
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson, SiblingJson
+from cluster.values.versions import Context, ReplicaJson, SiblingJson
 from tui.status.details.key_detail import key_hash_partition_and_owners, value_text
 from tui.status.state.coverage import most_common_ring
-from tui.status.state.masters import architecture_of
-from tui.view.followed_key import FollowedKey, ObservedCopy
+from tui.view.followed_key import FollowedKey, ObservedCopy, includes
 from tui.view.format import StatusLine, Tone, joined
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -40,6 +40,12 @@ ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
 VALUE_CHARS_MAX: Final = 16
 """Maximum number of characters of a key or a value in a caption."""
+_STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
+    "unknown": ("unknown", "muted"),
+    "wiped": ("wiped", "bad"),
+    "missing": ("no copy", "bad"),
+    "outdated": ("outdated", "bad"),
+}
 
 
 class NodeCopy(Struct, frozen=True):
@@ -49,6 +55,8 @@ class NodeCopy(Struct, frozen=True):
     state: CopyState
     values: tuple[str, ...] = ()
     """The stored values as printable text, without quotes. There are several for siblings."""
+    context: Context = {}
+    """The version vector of the copy."""
     is_replica: bool = False
     """Whether the node should store the key. A running node is judged by its own ring."""
     hints_for: tuple[NodeId, ...] = ()
@@ -57,6 +65,8 @@ class NodeCopy(Struct, frozen=True):
     """Whether the node doesn't respond, so that `values` is what it stored when it last did."""
     caught_up: bool = False
     """Whether the node has just received a write that it had missed."""
+    dropped: tuple[str, ...] = ()
+    """The values that a master has just replaced on the node without having seen them."""
     branch: int = 0
     """Numbers the different versions among `conflicting` copies from 0, in the order of the nodes."""
     label: str = ""
@@ -95,7 +105,7 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
         for name, copy in followed.copies.items()
         if copy.caught_up_at and now - copy.caught_up_at < ARRIVAL_US
     )
-    situation = _Situation(key, names, owners, stopped, arrived, architecture_of(view))
+    situation = _Situation(key, names, owners, stopped, arrived)
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
 
 
@@ -107,7 +117,6 @@ class _Situation(Struct, frozen=True):
     owners: tuple[NodeId, ...]
     stopped: tuple[NodeId, ...]
     arrived: tuple[NodeId, ...]
-    architecture: str
 
 
 _NOT_OBSERVED: Final = FollowedKey()
@@ -116,67 +125,57 @@ _NO_RESPONSE: Final = ObservedCopy(responds=False)
 
 def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
     observed = {name: followed.copies.get(name, _NO_RESPONSE) for name in situation.names}
-    stored = [copy.held for copy in observed.values() if copy.held and copy.held.context]
-    newest = _newest_records(stored)
+    newest = _newest_histories([copy.history for copy in observed.values() if copy.history])
     nodes: dict[NodeId, NodeCopy] = {}
     for name, copy in observed.items():
         held = copy.held
+        if held is None:
+            is_owner = name in situation.owners
+            nodes[name] = _with_label(NodeCopy(name, "unknown", is_replica=is_owner))
+            continue
         responds = copy.responds and name not in situation.stopped
-        is_replica = held.owner if held is not None and responds else name in situation.owners
+        is_replica = held.owner if responds else name in situation.owners
         state = _state_of(copy, newest, is_expected=is_replica and followed.was_stored)
-        hints_for = tuple(map(NodeId, held.hints_for)) if held is not None else ()
-        caught_up = responds and is_replica and name in situation.arrived and state == "current"
-        label, tone = _label(
-            state, hints_for, is_replica=is_replica, responds=responds, caught_up=caught_up
-        )
-        branch = 0
-        if held is not None and state == "conflicting":
-            branch = [record.context for record in newest].index(held.context)
-        nodes[name] = NodeCopy(
+        has_arrived = responds and is_replica and name in situation.arrived and state == "current"
+        node_copy = NodeCopy(
             node=name,
             state=state,
             values=_values_of(held),
+            context=held.context,
             is_replica=is_replica,
-            hints_for=hints_for,
-            last_known=held is not None and not responds and not copy.wiped,
-            caught_up=caught_up,
-            branch=branch,
-            label=label,
-            tone=tone,
+            hints_for=tuple(map(NodeId, held.hints_for)),
+            last_known=not responds and not copy.wiped,
+            caught_up=has_arrived and copy.dropped is None,
+            dropped=_values_of(copy.dropped) if has_arrived else (),
+            branch=newest.index(copy.history) if state == "conflicting" else 0,
         )
+        nodes[name] = _with_label(node_copy)
     if not followed.copies:
         return KeyCopies(situation.key, nodes)
     caption = _caption(situation, list(nodes.values()), was_stored=followed.was_stored)
     return KeyCopies(situation.key, nodes, caption)
 
 
-def _covers(record: ReplicaJson, other: ReplicaJson) -> bool:
-    return all(record.context.get(actor, 0) >= count for actor, count in other.context.items())
-
-
-def _newest_records(stored: list[ReplicaJson]) -> list[ReplicaJson]:
-    """Return one record for each version vector that no other vector supersedes."""
-    newest: list[ReplicaJson] = []
-    for record in stored:
-        if not any(_covers(other, record) for other in newest):
-            newest = [other for other in newest if not _covers(record, other)]
-            newest.append(record)
+def _newest_histories(histories: list[Context]) -> list[Context]:
+    """Return the distinct version vectors that no other vector supersedes."""
+    newest: list[Context] = []
+    for history in histories:
+        if not any(includes(other, history) for other in newest):
+            newest = [other for other in newest if not includes(history, other)]
+            newest.append(history)
     return newest
 
 
-def _state_of(copy: ObservedCopy, newest: list[ReplicaJson], *, is_expected: bool) -> CopyState:
-    held = copy.held
-    if held is None:
-        return "unknown"
-    if not held.context:
-        if copy.wiped:
+def _state_of(copy: ObservedCopy, newest: list[Context], *, is_expected: bool) -> CopyState:
+    if copy.held is None or not copy.history:
+        if copy.wiped and (is_expected or not copy.responds):
             return "wiped"
         return "missing" if is_expected else "none"
-    if all(held.context != record.context for record in newest):
+    if copy.history not in newest:
         return "outdated"
     if len(newest) > 1:
         return "conflicting"
-    return "siblings" if len(held.siblings) > 1 else "current"
+    return "siblings" if len(copy.held.siblings) > 1 else "current"
 
 
 def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
@@ -187,33 +186,27 @@ def _unquoted_text(sibling: SiblingJson) -> str:
     return value_text(sibling, quote="") or '""'
 
 
-def _label(
-    state: CopyState,
-    hints_for: tuple[NodeId, ...],
-    *,
-    is_replica: bool,
-    responds: bool,
-    caught_up: bool,
-) -> tuple[str, Tone]:
-    if state == "unknown":
-        return "unknown", "muted"
-    if state == "none":
-        return ("replica" if is_replica else ""), "muted"
-    if state == "wiped":
-        return "wiped", "bad"
-    if state == "missing":
-        return "no copy", "bad"
-    if state == "outdated":
-        return "outdated", "bad"
-    if not responds:
+def _with_label(copy: NodeCopy) -> NodeCopy:
+    label, tone = _label_and_tone(copy)
+    return replace(copy, label=label, tone=tone)
+
+
+def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
+    if copy.state in _STATE_LABELS:
+        return _STATE_LABELS[copy.state]
+    if copy.state == "none":
+        return ("replica" if copy.is_replica else ""), "muted"
+    if copy.last_known:
         return "last known", "muted"
-    if hints_for and not is_replica:
-        return f"hint for {' '.join(hints_for)}", "warn"
-    if state == "siblings":
+    if copy.hints_for and not copy.is_replica:
+        return f"hint for {' '.join(copy.hints_for)}", "warn"
+    if copy.state == "siblings":
         return "siblings", "warn"
-    if caught_up:
+    if copy.dropped:
+        return "overwritten", "bad"
+    if copy.caught_up:
         return "caught up", "good"
-    return ("replica" if is_replica else "extra copy"), "muted"
+    return ("replica" if copy.is_replica else "extra copy"), "muted"
 
 
 # --- The caption ---------------------------------------------------------------------------------
@@ -226,7 +219,7 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     if not holders:
         return _caption_without_value(key, copies, was_stored=was_stored)
     if holders[0].state == "conflicting":
-        return _conflict_caption(key, holders, situation.architecture)
+        return _conflict_caption(key, holders)
     value = _value_phrase(holders[0])
     write = f"{key} = {value}"
     if all(copy.last_known for copy in holders):
@@ -236,7 +229,11 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
         return StatusLine(text, "bad", f"Only {names} {verb} {value}.")
     if holders[0].state == "siblings":
         text = f"Concurrent writes left siblings: {write}."
-        return StatusLine(text, "warn", f"Both are kept: {value}.")
+        return StatusLine(text, "warn", f"Siblings: {value}.")
+    if overwritten := [copy for copy in holders if copy.dropped]:
+        lost = _shortened(overwritten[0].dropped[0])
+        text = f"{joined(_names(overwritten))} discarded {lost} and took {write}."
+        return StatusLine(text, "bad", f"{lost} was discarded.")
     if lagging := _lagging_copies(copies):
         return _lag_caption(lagging, holders, write=write, value=value)
     if arrived := [copy for copy in holders if copy.caught_up]:
@@ -250,7 +247,10 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
             f"{joined(_names(down))} {_verb(down, 'is', 'are')} down. {write} is still on {names}."
         )
         return StatusLine(text, "plain", f"{value} is still on {names}.")
-    return StatusLine(f"{write} is stored on {names}.", "plain", f"{write} on {names}.")
+    text = f"{write} is stored on {names}."
+    if stale := [copy for copy in copies if copy.last_known and copy.state == "outdated"]:
+        text += f" {joined(_names(stale))} missed it."
+    return StatusLine(text, "plain", f"{write} on {names}.")
 
 
 def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
@@ -261,13 +261,10 @@ def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool
     return StatusLine(f"No node stores {key} yet.", "muted")
 
 
-def _conflict_caption(key: str, holders: list[NodeCopy], architecture: str) -> StatusLine:
+def _conflict_caption(key: str, holders: list[NodeCopy]) -> StatusLine:
     branches = {copy.branch: _value_phrase(copy) for copy in holders}
     values = " or ".join(branches.values())
-    text = f"The nodes disagree: {key} is {values}."
-    if architecture == "masterless":
-        text += f" {'Both' if len(branches) == 2 else 'All'} will be kept."
-    return StatusLine(text, "warn", f"{key} is {values}.")
+    return StatusLine(f"The nodes disagree: {key} is {values}.", "warn", f"{key} is {values}.")
 
 
 def _lagging_copies(copies: list[NodeCopy]) -> list[NodeCopy]:

@@ -27,6 +27,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
+from tui.view.followed_key import includes
 from tui.view.format import StatusLine, Tone, counted, join_spaced, joined, latency
 from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
 from tui.view.trace import Trace
@@ -48,17 +49,11 @@ def compare_with_replicas(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRel
     context = copy.held.context
     if not context:
         return "nothing"
-    if _context_covers(context, merge_causal_contexts(copies)):
+    if includes(context, merge_causal_contexts(copies)):
         return "newest"
     others = [other.held.context for other in copies if other.held is not None]
-    overtaken = any(
-        _context_covers(other, context) and not _context_covers(context, other) for other in others
-    )
+    overtaken = any(includes(other, context) and not includes(context, other) for other in others)
     return "behind" if overtaken else "apart"
-
-
-def _context_covers(context: Context, other: Context) -> bool:
-    return all(context.get(actor, 0) >= count for actor, count in other.items())
 
 
 def format_context(context: Context) -> str:

@@ -28,6 +28,7 @@ from tui.status.stories.story import (
     TraceFilter,
     build_trace,
     operation_kind,
+    operation_result,
     reported_member_states,
     trace_roots,
 )
@@ -49,6 +50,10 @@ RECENT_US: Final = 2_500_000
 """Length in microseconds of the newest part of the trace, which is searched first because unpacking
 the whole trace delays a frame.
 """
+DEMO_WRITE_US: Final = 25_000_000
+"""Microseconds for which a write of the demo's key is shown if no other write follows it."""
+_GROWING_US: Final = 1_000_000
+"""Microseconds after the start of a finished write during which its trace can still grow."""
 _AFTER_CHANGE_US: Final = SETTLED_US + 900_000
 """Microseconds after a fault or a membership change by which the affected operations have been
 reported.
@@ -288,6 +293,12 @@ def _next_trace_and_start_us(
         if own[-1].root not in known or current is None:
             return own[-1], now if saved.at else now - (now - own[-1].began) % PLAY_US
         return own[(own.index(current) + 1) % len(own)], now
+    if not key and (write := _demo_write_trace(saved, view, now)) is not None:
+        if playing is not None and write.root == playing.root:
+            return write, since
+        if playing is not None and playing.key == write.key and running and saved.speed > 1:
+            return playing, since  # A fast simulation writes faster than a story can be read.
+        return write, now if saved.at else write.began
     outdated = playing is None or (
         playing.began < changed_at and since < changed_at + _AFTER_CHANGE_US
     )
@@ -299,6 +310,22 @@ def _next_trace_and_start_us(
     recent = (fact for fact in index.operation_starts() if earliest <= fact.at <= latest)
     story = best_example_trace(index, recent, now)
     return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
+
+
+def _demo_write_trace(saved: SavedTraces, view: ClusterView, now: int) -> CausalTrace | None:
+    """Return the latest write of the key that the demo follows, or None if there is no recent one."""
+    key, began = view.followed.key, view.followed.written_at
+    if not began or not 0 <= now - began < DEMO_WRITE_US:
+        return None
+    known = saved.playing
+    if known is not None and (known.key, known.began) != (key, began):
+        known = None
+    if known is not None and operation_result(known) and saved.at - began > _GROWING_US:
+        return known
+    index = TraceIndex(view.trace, began)
+    for root in trace_roots(index, began, 1, TraceFilter("operation", key)):
+        return _more_complete_trace(known, build_trace(index, root, now))
+    return known
 
 
 def _playback_duration_us(trace: CausalTrace, view: ClusterView) -> int:

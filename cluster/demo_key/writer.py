@@ -1,0 +1,185 @@
+"""Decides when the demo writes its key, through which node, and with which value.
+
+The writer does no I/O and nothing random. Its driver, for real or for simulated nodes, passes it what
+the nodes store, and sends the writes that it returns. The writer never reads with a quorum, so it
+causes no read repair. A write carries the versions that its side of the network stores.
+
+The pauses between writes leave each state on the screen long enough to be read. After a failure, the
+next write comes soon, so that it misses the failed node. After a recovery, it waits until the replicas
+agree, and then for a whole period, because it would overwrite the value or the siblings that arrived.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import MS, SECOND, TimeUs
+from cluster.values.fault_actions import FaultAction
+from cluster.values.members import NodeId
+from cluster.values.versions import Context, ReplicaJson, join_contexts
+
+KEY: Final = "cart"
+SPARE_KEYS: Final = (
+    "bag", "box", "tray", "list", "menu", "meal", "dish", "bowl",
+    "pot", "pan", "jar", "cup", "shelf", "lunch", "snack", "order",
+)  # fmt: skip
+"""The keys to which the writer can switch if a fault would miss all replicas of `KEY`."""
+VALUES: Final = (
+    "milk", "tea", "eggs", "rice", "jam", "figs", "oats", "soup",
+    "corn", "salt", "nuts", "kale", "tofu", "plum", "cake", "peas",
+)  # fmt: skip
+CONTENT_TYPE: Final = "text/plain; writer=demo"
+"""Marks the writer's values. A key that has a version of any other type belongs to the user."""
+TICK_US: Final = 500 * MS
+"""Interval at which the driver calls `next_write`."""
+PERIOD_US: Final = 6 * SECOND
+"""Time between two writes, which the Messages panel needs to replay one of them."""
+AFTER_FAILURE_US: Final = 2_500 * MS
+"""Time from a failure to the next write, and between the first writes on the sides of a split."""
+PAUSE_MAX_US: Final = 20 * SECOND
+"""Longest time without a write, however often nodes fail and recover."""
+_NODE_FAULTS: Final = ("kill", "wipe", "pause", "isolate", "leave", "drain")
+
+Copies = Mapping[NodeId, ReplicaJson]
+"""What each responding node stores for a key."""
+Sides = tuple[tuple[NodeId, ...], ...]
+"""The responding nodes, grouped by the sides of a network split, largest side first."""
+
+
+class PlannedWrite(Struct, frozen=True):
+    """A write that the driver must send, once and with tracing."""
+
+    node: NodeId
+    key: str
+    value: bytes
+    context: Context
+
+
+class DemoKeyWriter:
+    """The schedule of the background writes."""
+
+    def __init__(self) -> None:
+        self.key = KEY
+        self._user_keys: set[str] = set()
+        self._sides: Sides = ()
+        self._due_at: TimeUs = 0
+        self._written_at: TimeUs = 0
+        self._awaits_agreement = False
+        self._early_writes = 0
+        """Number of sides that haven't been written since the latest failure."""
+        self._next_side = 0
+        self._write_count = 0
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the user has taken over the key."""
+        return self.key in self._user_keys
+
+    def release(self, key: str) -> None:
+        """Never write `key` again, because the user writes it."""
+        if key == KEY or key in SPARE_KEYS:
+            self._user_keys.add(key)
+
+    def next_write(self, now: TimeUs, copies: Copies, sides: Sides) -> PlannedWrite | None:
+        """Return the write that is due now, if there is one."""
+        if _has_user_data(copies):
+            self.release(self.key)
+        if self.is_stopped or not sides:
+            return None
+        if sides != self._sides:
+            self._reschedule(now, sides)
+        if self._awaits_agreement:
+            self._due_at = now + PERIOD_US
+            self._awaits_agreement = not all(_replicas_agree(copies, side) for side in sides)
+        if now < min(self._due_at, self._written_at + PAUSE_MAX_US):
+            return None
+        side = sides[self._next_side % len(sides)]
+        self._next_side += 1
+        return self._plan_write(now, copies, side)
+
+    def _reschedule(self, now: TimeUs, sides: Sides) -> None:
+        earlier, self._sides = self._sides, sides
+        if not self._write_count:
+            return
+        has_failure = _count_nodes(sides) < _count_nodes(earlier) or len(sides) > len(earlier)
+        self._awaits_agreement = not has_failure
+        self._early_writes = len(sides) if has_failure else 0
+        self._next_side = 0
+        self._due_at = now + AFTER_FAILURE_US
+
+    def _plan_write(self, now: TimeUs, copies: Copies, side: Sequence[NodeId]) -> PlannedWrite:
+        context: Context = {}
+        for name in side:
+            context = join_contexts(context, copies[name].context)
+        # A replica doesn't have to forward the write, which keeps the sequence diagram short.
+        coordinator = next((name for name in side if copies[name].owner), side[0])
+        value = VALUES[self._write_count % len(VALUES)]
+        self._write_count += 1
+        self._early_writes = max(0, self._early_writes - 1)
+        self._written_at = now
+        self._due_at = now + (AFTER_FAILURE_US if self._early_writes else PERIOD_US)
+        self._awaits_agreement = False
+        return PlannedWrite(coordinator, self.key, value.encode(), context)
+
+    def should_switch(self, fault: FaultAction, copies: Copies, member_count: int) -> bool:
+        """Return whether to look for another key before a fault is injected.
+
+        The writer switches at most once, and never while an earlier failure is on the screen.
+        """
+        is_whole = len(self._sides) == 1 and len(copies) == member_count
+        can_switch = self.key == KEY and not self.is_stopped and is_whole
+        if not can_switch or fault.order not in (*_NODE_FAULTS, "partition"):
+            return False
+        return set(fault.nodes) < set(copies) and not _is_affected(copies, fault)
+
+    def try_switch(
+        self, now: TimeUs, key: str, fault: FaultAction, copies: Copies
+    ) -> PlannedWrite | None:
+        """Switch to one of `SPARE_KEYS` if it is unused and the fault affects it. Return its first
+        write, which must finish before the fault is injected.
+        """
+        if key in self._user_keys or _has_user_data(copies) or not _is_affected(copies, fault):
+            return None
+        self.key = key
+        return self._plan_write(now, copies, tuple(copies))
+
+
+def group_by_side(names: Sequence[NodeId], are_linked: Callable[[NodeId, NodeId], bool]) -> Sides:
+    """Group nodes that can reach each other, directly or through other nodes."""
+    remaining = list(names)
+    sides: list[tuple[NodeId, ...]] = []
+    while remaining:
+        side = [remaining.pop(0)]
+        for member in side:  # The list grows while it is searched.
+            linked = [name for name in remaining if are_linked(member, name)]
+            remaining = [name for name in remaining if name not in linked]
+            side += linked
+        sides.append(tuple(name for name in names if name in side))
+    return tuple(sorted(sides, key=len, reverse=True))
+
+
+def _count_nodes(sides: Sides) -> int:
+    return sum(map(len, sides))
+
+
+def _has_user_data(copies: Copies) -> bool:
+    siblings = (sibling for copy in copies.values() for sibling in copy.siblings)
+    return any(sibling.content_type != CONTENT_TYPE for sibling in siblings)
+
+
+def _replicas_agree(copies: Copies, side: Sequence[NodeId]) -> bool:
+    """Return whether every node of a side that stores the key, or should, has the same versions."""
+    contexts = [copies[name].context for name in side if copies[name].owner or copies[name].context]
+    return all(context == contexts[0] for context in contexts)
+
+
+def _is_affected(copies: Copies, fault: FaultAction) -> bool:
+    """Return whether a fault hits a replica of the key, or separates its replicas."""
+    replicas = {name for name, copy in copies.items() if copy.owner}
+    hit = replicas.intersection(fault.nodes)
+    if fault.order == "partition":
+        return bool(hit) and hit != replicas
+    return bool(hit)

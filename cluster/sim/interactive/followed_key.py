@@ -1,0 +1,172 @@
+"""Observes one key on the simulated disks, and sends the demo key's background writes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.api.routes_kv import replica_to_json
+from cluster.config import MS
+from cluster.demo_key.writer import (
+    CONTENT_TYPE,
+    SPARE_KEYS,
+    TICK_US,
+    Copies,
+    DemoKeyWriter,
+    PlannedWrite,
+    group_by_side,
+)
+from cluster.facts import CopyObserved, Fact, KeyFollowed, ProcessObserved
+from cluster.messages import PutRequest
+from cluster.sim.interactive.manual_requests import ManualRequests
+from cluster.sim.simulator import FactWatcher, Host, World
+from cluster.sim.stepping.stepper import Stepper
+from cluster.store.ring import partition_of
+from cluster.values.fault_actions import FaultAction
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, ReplicaJson, Versions
+
+OBSERVER: Final = NodeId("observer")
+"""Node name on the observer's facts. The dashboard uses the same name for real nodes."""
+FIRST_WRITE_US: Final = 100 * MS
+"""Time for which a fault waits, so that a new key reaches its replicas first."""
+
+_StoredState = tuple[Versions, bool, tuple[NodeId, ...]]
+"""A node's versions of a key, whether the node owns the key, and the targets of its hints."""
+
+
+def _read_disk(world: World, host: Host, key: bytes) -> _StoredState:
+    """Return what a host has persisted for a key. This has no effect on the simulation."""
+    partition = partition_of(key, world.config.ring.partitions)
+    record = host.disk.record(partition, key)
+    versions = record.versions if record is not None else EMPTY
+    if host.node is None:
+        return versions, False, ()
+    return versions, host.node.replica.owns(partition), host.node.hints.targets_for(partition, key)
+
+
+def _to_json(name: NodeId, state: _StoredState) -> ReplicaJson:
+    versions, is_owner, hints_for = state
+    return replica_to_json(name, is_owner, versions, hints_for)
+
+
+class CopyObserver:
+    """Reports what each node stores for one key, as `KeyFollowed` and `CopyObserved` facts.
+
+    It looks at a node's disk whenever that node reports a fact, and schedules no events. Following a
+    key therefore never changes the course of a simulation.
+    """
+
+    def __init__(self, world: World, on_fact: FactWatcher) -> None:
+        self.key = ""
+        self.fact_count = 0
+        self._world, self._on_fact = world, on_fact
+        self._is_announced = False
+        self._reported: dict[NodeId, _StoredState | None] = {}
+        """The last reported state of each node, which is None for a stopped node."""
+
+    def follow(self, key: str, replaces: str = "") -> None:
+        """Observe `key` instead of the earlier key, and report any changes now."""
+        if key != self.key:
+            self.restart(key, self.fact_count)
+        if key and not self._is_announced:
+            self._is_announced = True
+            self._emit(KeyFollowed(key, replaces))
+        if key:
+            for host in self._world.hosts.values():
+                self._observe(host)
+
+    def refresh(self) -> None:
+        """Report any changes now, without waiting for the nodes' next facts."""
+        self.follow(self.key)
+
+    def restart(self, key: str, fact_count: int) -> None:
+        """Make the next `refresh` report everything again, as is needed after an undo."""
+        self.key, self.fact_count = key, fact_count
+        self._is_announced = False
+        self._reported = {}
+
+    def on_fact(self, fact: Fact) -> None:
+        if not self._is_announced:
+            return
+        payload = fact.payload
+        name = payload.subject if isinstance(payload, ProcessObserved) else fact.node
+        if (host := self._world.hosts.get(name)) is not None:
+            self._observe(host)
+
+    def _observe(self, host: Host) -> None:
+        name = host.name
+        is_known = name in self._reported
+        if host.node is None and (not host.boots or (is_known and self._reported[name] is None)):
+            return
+        state, earlier = _read_disk(self._world, host, self.key.encode()), self._reported.get(name)
+        if host.node is not None:
+            if state != earlier:
+                self._reported[name] = state
+                self._emit(CopyObserved(self.key, name, _to_json(name, state)))
+            return
+        if earlier is None or earlier[0] != state[0]:
+            self._emit(CopyObserved(self.key, name, _to_json(name, state)))
+        self._reported[name] = None
+        self._emit(CopyObserved(self.key, name, None))
+
+    def _emit(self, payload: KeyFollowed | CopyObserved) -> None:
+        self.fact_count += 1
+        now = self._world.now
+        self._on_fact(Fact(OBSERVER, 1, self.fact_count, now, now, payload, basis="polled"))
+
+
+class BackgroundWrites:
+    """Runs a `DemoKeyWriter` in a simulation. It sends nothing in step mode."""
+
+    def __init__(
+        self, world: World, stepper: Stepper, observer: CopyObserver, requests: ManualRequests
+    ) -> None:
+        self.writer = DemoKeyWriter()
+        self.is_followed = True
+        """Whether the observer follows the writer's key, because the user hasn't chosen one."""
+        self._requests = requests
+        self._world, self._stepper, self._observer = world, stepper, observer
+
+    def tick(self) -> None:
+        """Send the write that is due, and schedule the next call."""
+        world = self._world
+        if self.writer.is_stopped:
+            return
+        world.after(TICK_US, self.tick)
+        if self._stepper.active:
+            return
+        copies = self._read_copies(self.writer.key)
+        sides = group_by_side(tuple(copies), self._are_linked)
+        if (write := self.writer.next_write(world.now, copies, sides)) is not None:
+            self._send(write)
+
+    def prepare_for(self, fault: FaultAction, member_count: int) -> None:
+        """Switch to another key if the fault would miss all replicas of the current key."""
+        writer, world = self.writer, self._world
+        old_key = writer.key
+        if self._stepper.active:
+            return
+        if not writer.should_switch(fault, self._read_copies(old_key), member_count):
+            return
+        for key in SPARE_KEYS:
+            write = writer.try_switch(world.now, key, fault, self._read_copies(key))
+            if write is None:
+                continue
+            if self.is_followed:
+                self._observer.follow(key, replaces=old_key)
+            self._send(write)
+            world.run(world.now + FIRST_WRITE_US)
+            return
+
+    def _are_linked(self, a: NodeId, b: NodeId) -> bool:
+        is_cut = self._world.network.is_cut
+        return not (is_cut(a, b) and is_cut(b, a))
+
+    def _read_copies(self, key: str) -> Copies:
+        running = (host for host in self._world.hosts.values() if host.running)
+        return {h.name: _to_json(h.name, _read_disk(self._world, h, key.encode())) for h in running}
+
+    def _send(self, write: PlannedWrite) -> None:
+        put = PutRequest(write.key.encode(), write.value, CONTENT_TYPE, write.context, trace=True)
+        self._requests.keep_facts_of(put.key)
+        self._world.ask(write.node, put, lambda _response: None)

@@ -1,0 +1,126 @@
+"""Polls real nodes for what they store under the followed key.
+
+Each node is asked for its own record (`here=1`), which involves no other node and repairs nothing.
+Nothing is polled until a key is followed, so an inspected cluster reveals only the keys that the user
+asks for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from contextlib import aclosing
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.facts import CopyObserved, KeyFollowed
+from cluster.runtime.tasks import cancel_and_wait
+from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import ReplicaJson
+
+LOCAL_INTERVAL_S: Final = 0.25
+"""Seconds between two queries to a node that this process has started."""
+INSPECTED_INTERVAL_S: Final = 1.0
+"""Seconds between two queries to any other node."""
+REPLICATION_S: Final = 0.03
+"""Seconds after which a changed key is polled again, before the change is reported."""
+REQUEST_TIMEOUT_S: Final = 1.5
+NODES_MAX: Final = 64
+"""Maximum number of nodes that are polled."""
+
+_replica_decoder: Final = msgspec.json.Decoder(ReplicaJson)
+
+
+async def read_local_copy(client: HttpApiClient, key: str) -> ReplicaJson | None:
+    """Return a node's own record of a key, or None if the node doesn't return one."""
+    try:
+        reply = await client.send("GET", key_url_path(key) + "?here=1")
+        return _replica_decoder.decode(reply.body) if reply.status == 200 else None
+    except (HttpApiError, *UNDECODABLE):
+        return None
+
+
+class CopyPoller:
+    """Reports each change of the followed key as a fact."""
+
+    def __init__(
+        self,
+        addresses: Callable[[], Mapping[NodeId, Address]],
+        emit: Callable[[KeyFollowed | CopyObserved], None],
+    ) -> None:
+        self.key = ""
+        self.interval_s = INSPECTED_INTERVAL_S
+        self._addresses, self._emit = addresses, emit
+        self._reported: dict[NodeId, ReplicaJson | None] = {}
+        self._task: asyncio.Task[None] | None = None
+
+    def follow(self, key: str, replaces: str = "") -> None:
+        """Poll `key` instead of the earlier key."""
+        if key == self.key:
+            return
+        self.key, self._reported = key, {}
+        self._emit(KeyFollowed(key, replaces))
+        if self._task is not None:
+            self._task.cancel()
+        self._task = asyncio.create_task(self._poll_all_nodes(key), name="followed key")
+
+    def report(self, key: str, name: NodeId, held: ReplicaJson | None) -> None:
+        """Report a node's record if it belongs to the followed key and has changed."""
+        if held is not None and held.node != name:
+            held = None  # Another node has taken over the address.
+        if key == self.key and held != self._reported.get(name):
+            self._reported[name] = held
+            self._emit(CopyObserved(key, name, held))
+
+    async def stop(self) -> None:
+        task, self._task = self._task, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    async def _poll_all_nodes(self, key: str) -> None:
+        async with aclosing(_NodeQueries(self._addresses)) as queries:
+            while True:
+                copies = await queries.ask_all(key, self.interval_s)
+                if any(held != self._reported.get(name) for name, held in copies.items()):
+                    # A write in flight would make the nodes that were asked first look outdated.
+                    await asyncio.sleep(REPLICATION_S)
+                    copies |= await queries.ask_all(key, self.interval_s)
+                for name, held in copies.items():
+                    self.report(key, name, held if name in self._addresses() else None)
+                await asyncio.sleep(self.interval_s)
+
+
+class _NodeQueries:
+    """Asks all nodes for one key. A slow node's query stays open, and doesn't delay later rounds."""
+
+    def __init__(self, addresses: Callable[[], Mapping[NodeId, Address]]) -> None:
+        self._addresses = addresses
+        self._clients: dict[Address, HttpApiClient] = {}
+        self._open: dict[NodeId, asyncio.Task[ReplicaJson | None]] = {}
+
+    async def ask_all(self, key: str, wait_s: float) -> dict[NodeId, ReplicaJson | None]:
+        """Ask each node that has no open query, and return the results after at most `wait_s`."""
+        started = []
+        for name, address in islice(self._addresses().items(), NODES_MAX):
+            if name not in self._open:
+                query = asyncio.create_task(read_local_copy(self._client(address), key))
+                self._open[name] = query
+                started.append(query)
+        if started:
+            await asyncio.wait(started, timeout=wait_s)
+        finished = [name for name, query in self._open.items() if query.done()]
+        return {name: self._open.pop(name).result() for name in finished}
+
+    async def aclose(self) -> None:
+        await cancel_and_wait(*self._open.values())
+        await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+    def _client(self, address: Address) -> HttpApiClient:
+        if address not in self._clients:
+            self._clients[address] = HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S)
+        return self._clients[address]

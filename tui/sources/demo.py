@@ -1,0 +1,143 @@
+"""The source of the demo: real nodes on this machine, their facts, and the demo key's writes."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.api.routes_kv import CONTEXT, TRACE, encode_context_header
+from cluster.demo_key.writer import (
+    CONTENT_TYPE,
+    SPARE_KEYS,
+    TICK_US,
+    Copies,
+    DemoKeyWriter,
+    PlannedWrite,
+    group_by_side,
+)
+from cluster.lab.demo import Demo
+from cluster.lab.lab_facts import OutcomeMessage
+from cluster.runtime import clock
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
+from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
+from cluster.values.members import Address, NodeId
+from tui.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S, read_local_copy
+from tui.sources.http_keys import HttpKeyStore
+from tui.sources.live import FactSink, LiveSource
+from tui.view.key_operation import KeyOperation
+from tui.view.model import ClusterView
+
+WRITE_TIMEOUT_S: Final = 6.0
+FIRST_WRITE_S: Final = 0.1
+"""Seconds for which a fault waits after a new key's first write, so that it reaches all replicas."""
+
+
+class DemoSource:
+    """Starts the demo cluster, streams its facts, and runs a `DemoKeyWriter` on it. The user's
+    faults and writes pass through this class, because the writer has to know them in advance.
+    """
+
+    def __init__(self, demo: Demo, live: LiveSource) -> None:
+        self._demo, self._live = demo, live
+        self._writer = DemoKeyWriter()
+        self._writes = TaskSet()
+        self._planning = asyncio.Lock()
+        self._clients: dict[Address, HttpApiClient] = {}
+        self._has_chosen_key = False
+        live.copies.interval_s = LOCAL_INTERVAL_S
+
+    async def run(self, sink: FactSink) -> None:
+        """Start the demo's nodes, and pass every fact that they report to `sink`."""
+        tasks = [asyncio.create_task(self._live.run(sink), name="follow")]
+        try:
+            await self._demo.start()
+            tasks.append(asyncio.create_task(self._write_repeatedly(), name="demo key"))
+            await asyncio.gather(*tasks)
+        finally:
+            await cancel_and_wait(*tasks, *self._writes)
+            await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+    def observe_key(self, key: str) -> None:
+        """Report what each node stores for a key that the user has chosen."""
+        self._has_chosen_key = True
+        self._live.copies.follow(key)
+
+    async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        """Send one of the user's reads or writes."""
+        if operation.kind == "put":
+            self._writer.release(operation.key)
+            if operation.key == self._writer.key and self._writes:
+                await asyncio.wait(self._writes)  # A concurrent write would leave a sibling.
+        return await HttpKeyStore().perform(operation, view)
+
+    async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
+        """Inject or end a fault."""
+        async with self._planning:
+            await self._switch_key_if_missed(requested_fault(request))
+            # This is the last chance to see what the fault's target stores.
+            if key := self._live.copies.key:
+                for name, held in (await self._read_copies(key)).items():
+                    self._live.copies.report(key, name, held)
+        return await self._demo.apply_fault(request)
+
+    async def stop(self) -> None:
+        await self._demo.stop()
+
+    async def _write_repeatedly(self) -> None:
+        writer = self._writer
+        if not self._has_chosen_key:
+            self._live.copies.follow(writer.key)
+        await self._demo.lab.wait_until_serving()
+        while not writer.is_stopped:
+            async with self._planning:
+                copies = await self._read_copies(writer.key)
+                sides = group_by_side(tuple(copies), self._are_linked)
+                if (write := writer.next_write(clock.now(), copies, sides)) is not None:
+                    self._writes.spawn(self._send(write))
+            await asyncio.sleep(TICK_US / 1e6)
+
+    async def _switch_key_if_missed(self, fault: FaultAction) -> None:
+        """Switch to another key if the fault would miss all replicas of the current key."""
+        writer = self._writer
+        old_key = writer.key
+        copies = await self._read_copies(old_key)
+        if not writer.should_switch(fault, copies, len(self._demo.node_names())):
+            return
+        for key in SPARE_KEYS:
+            write = writer.try_switch(clock.now(), key, fault, await self._read_copies(key))
+            if write is None:
+                continue
+            await self._send(write)
+            await asyncio.sleep(FIRST_WRITE_S)
+            if not self._has_chosen_key:
+                self._live.copies.follow(key, replaces=old_key)
+            return
+
+    def _are_linked(self, a: NodeId, b: NodeId) -> bool:
+        return b not in self._demo.lab.links.unreachable_peers(a)
+
+    async def _read_copies(self, key: str) -> Copies:
+        """Return the record of each node that responds."""
+        lab = self._demo.lab
+        addresses = self._demo.http_addresses_by_node()
+        names = [name for name in addresses if not lab.is_paused(name)]
+        reads = (read_local_copy(self._client(addresses[name]), key) for name in names)
+        results = zip(names, await asyncio.gather(*reads), strict=True)
+        return {name: held for name, held in results if held is not None}
+
+    def _client(self, address: Address) -> HttpApiClient:
+        if address not in self._clients:
+            self._clients[address] = HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S)
+        return self._clients[address]
+
+    async def _send(self, write: PlannedWrite) -> None:
+        address = self._demo.http_addresses_by_node().get(write.node)
+        if address is None:
+            return
+        context = encode_context_header(write.context)
+        headers = {"Content-Type": CONTENT_TYPE, CONTEXT: context, TRACE: "1"}
+        with suppress(HttpApiError):  # The Messages panel shows the outcome.
+            async with HttpApiClient(address, timeout_s=WRITE_TIMEOUT_S) as client:
+                await client.send("PUT", key_url_path(write.key), body=write.value, headers=headers)
