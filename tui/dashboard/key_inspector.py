@@ -1,20 +1,21 @@
 """Polls the nodes for their replicas of one key while the Keys tab shows it.
 
 A round asks each node for its own record (`here=1`), which changes nothing. A dashboard that may write
-also makes quorum reads as a client would. A read-only dashboard doesn't, because a quorum read can
-trigger read repair. Nothing is polled for a recording, an external system or a moment in the past.
+also makes quorum reads as a client would, but only while they have nothing to repair. A read-only
+dashboard never does. Nothing is polled for a recording, an external system or a moment in the past.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.demo_key.writer import CONTENT_TYPE
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
@@ -205,7 +206,7 @@ class KeyInspector:
             node for node, copy in zip(nodes, copies, strict=True) if copy.held is not None
         ]
         readings: list[KeyReadResult] = []
-        if reachable and self._quorum_reads:
+        if reachable and self._quorum_reads and not could_read_repair(nodes, copies):
             node = reachable[0]
             # A cluster with a master rejects a read that chooses its own quorum.
             masterless = architecture_of(self._view) == "masterless"
@@ -213,6 +214,19 @@ class KeyInspector:
             reads = (_quorum_read(node.name, node.window, key, r) for r in dict.fromkeys(quorums))
             readings = await asyncio.gather(*reads)
         self.seen = replace(self.seen, readings=tuple(readings))
+
+
+def could_read_repair(nodes: Sequence[NodeView], copies: Sequence[KeyCopy]) -> bool:
+    """Return whether a quorum read might change a replica. `copies` has one entry for each node."""
+    records = [copy.held for copy in copies if copy.held is not None]
+    silent = (node for node, copy in zip(nodes, copies, strict=True) if copy.held is None)
+    if any(node.process != "gone" for node in silent):
+        return True
+    # The read could meet one of the demo's background writes in flight.
+    if any(s.content_type == CONTENT_TYPE for record in records for s in record.siblings):
+        return True
+    contexts = [record.context for record in records if record.owner or record.context]
+    return any(context != contexts[0] for context in contexts)
 
 
 async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:

@@ -31,7 +31,7 @@ ENTRIES: Final = (
       "The values that are still stored, and the traced operations of the last few seconds.", screens=_KEY),
     E(("Your last operation",), "The result of your last w, :put or :get.", screens=_KEY),
     E(("Reads", "default quorum"),
-      "The dashboard reads this key once per second, as a client would. A read can trigger read repair.",
+      "The dashboard reads this key once per second, as a client would, unless a read could repair a replica.",
       screens=_KEY),
     E(("R",), "The read quorum: the number of replicas that must answer a read.", screens=_KEY),
     E(("record of room",), "A room stores its state under a key, like any other value.", screens=_KEY),

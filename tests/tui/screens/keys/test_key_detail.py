@@ -240,18 +240,19 @@ def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     assert inspector.seen.key == first
 
 
-def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> None:
+def test_tab_lists_recent_keys_but_shows_none_that_the_user_did_not_choose() -> None:
     live = Scene(*real_view(), live=False)
     inspector = KeyInspector(lambda: None)
     inspector.update_polling(live, tab_open=True)
-    assert inspector.seen.key == "room:7/a1"
-    assert inspector.seen.key in inspector.seen.offered
+    assert inspector.seen.key == ""
+    assert "room:7/a1" in inspector.seen.offered
     assert not inspector.is_prompt_open
 
 
 def test_viewer_without_the_route_queries_no_node() -> None:
     inspector = KeyInspector(lambda: None)
     inspector.refusal = ROUTED_NOTICE
+    inspector.show_key("room:7/a1")
     # Without an event loop, starting a query would raise RuntimeError.
     inspector.update_polling(Scene(*real_view(), live=True), tab_open=True)
     assert (inspector.seen.key, inspector.seen.why_not) == ("room:7/a1", ROUTED_NOTICE)
