@@ -233,6 +233,20 @@ def test_name_that_was_handed_over_is_still_expected() -> None:
     assert [process.last_node for process in run.timeline.missing_processes] == [A]
 
 
+@pytest.mark.parametrize("fate", ["vanishes", "survives", "ends normally"])
+def test_young_name_is_reported_only_if_it_vanishes(fate: str) -> None:
+    run, processes = Run(), (NamedProcess(":global", ":invoices", C),)
+    run.poll(processes=processes)
+    run.timeline.record_expected_processes(run.timeline.established_at - 1)
+    if fate == "ends normally":
+        run.timeline.record_normal_exit((":global", ":invoices"), C, run.now)
+    run.poll(processes=processes if fate == "survives" else ())
+    run.timeline.record_vanished_names()
+    assert not run.timeline.missing_processes
+    names = [process.name for process in run.timeline.vanished_names]
+    assert names == ([":invoices"] if fate == "vanishes" else [])
+
+
 def test_failure_names_the_missing_process() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))

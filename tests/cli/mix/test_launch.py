@@ -106,7 +106,9 @@ async def test_project_starts_in_the_environment_of_a_laptop(
     (project / "config/config.exs").write_text(
         "Enum.each(~w(PORT MASTERLESS_NODE MASTERLESS_NODES), &System.fetch_env!/1)"
     )
-    lab = BeamLab(BeamOptions(project, 1, environment=NO_BUSY_WAITING), LabFactEmitter(lambda _fact: None))
+    lab = BeamLab(
+        BeamOptions(project, 1, environment=NO_BUSY_WAITING), LabFactEmitter(lambda _fact: None)
+    )
     try:
         await lab.start()
         (node,) = lab.nodes.all()

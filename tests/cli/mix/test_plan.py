@@ -14,7 +14,7 @@ from masterless import main
 from tests.cli.mix.projects import write_project
 from tui.cli.commands.sim_recording import parse_fault_plan, parse_planned_fault
 from tui.cli.errors import CommandError
-from tui.cli.mix.plan import default_fault_steps, parse_fault_steps
+from tui.cli.mix.plan import default_fault_steps, group_by_fault, parse_fault_steps
 
 
 def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
@@ -26,6 +26,20 @@ def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
         "start", "start", "start", "heal", "resume",
     ]  # fmt: skip
     assert all(step.hold_s > 75 for step in steps if step.fault.order in ("pause", "partition"))
+
+
+@pytest.mark.parametrize(("count", "minorities"), [(2, []), (3, []), (5, [("n5", "n4")])])
+def test_series_for_a_workload_kills_and_splits_off_each_node(
+    count: int, minorities: list[tuple[str, ...]]
+) -> None:
+    options = BeamOptions(Path(), nodes=count)
+    names = [NodeId(f"n{number + 1}") for number in range(count)]
+    targets: dict[str, list[tuple[str, ...]]] = {}
+    for first, *_ in group_by_fault(default_fault_steps(options, each_node=True)):
+        nodes = tuple(name.partition("@")[0] for name in first.fault_for(names[::-1]).nodes)
+        targets.setdefault(first.fault.order, []).append(nodes)
+    assert targets["kill"] == [(name,) for name in names]
+    assert targets["partition"] == [*targets["kill"], *minorities]
 
 
 def test_rolling_restart_is_audited_only_at_its_end() -> None:

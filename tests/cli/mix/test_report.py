@@ -7,18 +7,26 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
+from cluster.lab.beam.workload.invariant import Violation
+from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteSpan
 from tui.cli.mix.children import ChildCensus, ChildKind
-from tui.cli.mix.data import WorkloadResult, fault_result
-from tui.cli.mix.report import EXAMPLE_WORKLOAD, CheckResult, data_gaps, result_lines
+from tui.cli.mix.data import FaultResult, WorkloadResult, fault_result
+from tui.cli.mix.evidence import FailureEvidence, LoggedException
+from tui.cli.mix.report import report_lines
+from tui.cli.mix.result import EXAMPLE_WORKLOAD, CheckResult, data_gaps
+from tui.cli.mix.serving import compare
+from tui.cli.mix.summary import summary_lines
+from tui.cli.mix.timeline import MissingProcess
 
-N1 = NodeId("n1")
+N1, N2 = NodeId("n1"), NodeId("n2")
+SERVED, REFUSED = WriteTally(80, 0), WriteTally(80, 80)
 AUDIT = FaultAudit("kill n2", checked=9, nodes=(NodeAudit(N1, 9, longest_outage_s=4.0),))
 PASSED = CheckResult(True, "", [], [], [], 4, [])
 
 
-def workload_result(audit: FaultAudit, *not_serving: NodeId) -> WorkloadResult:
+def workload_result(audit: FaultAudit) -> WorkloadResult:
     return WorkloadResult(
         file="w.exs",
         rate=10,
@@ -30,8 +38,12 @@ def workload_result(audit: FaultAudit, *not_serving: NodeId) -> WorkloadResult:
         lost=audit.lost,
         missing=audit.missing,
         unreadable=audit.unreadable,
-        faults=[fault_result(replace(audit, not_serving=not_serving), 1_000_000)],
+        faults=[fault_result(audit, 1_000_000)],
     )
+
+
+def codes(result: FaultResult, max_outage_s: float | None = None) -> list[str]:
+    return [failure.code for failure in result.failures(max_outage_s)]
 
 
 def children(letters: str) -> Counter[ChildKind]:
@@ -40,12 +52,62 @@ def children(letters: str) -> Counter[ChildKind]:
 
 @pytest.mark.parametrize("state", ["lost", "missing", "unreadable"])
 def test_one_write_that_is_not_read_back_fails(state: str) -> None:
-    assert "kill n2" in workload_result(replace(AUDIT, **{state: 1})).failure(None)
+    assert codes(fault_result(replace(AUDIT, **{state: 1}), 0)) == ["not-read-back"]
 
 
 @pytest.mark.parametrize(("limit", "fails"), [(None, False), (4.0, False), (3.9, True)])
 def test_outage_fails_only_above_the_limit(limit: float | None, fails: bool) -> None:
-    assert bool(workload_result(AUDIT).failure(limit)) is fails
+    assert codes(fault_result(AUDIT, 0), limit) == ["max-outage"] * fails
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ((SERVED, SERVED), (REFUSED, SERVED), ["lasting-outage", "max-outage"]),
+        ((REFUSED, SERVED), (REFUSED, SERVED), []),
+        ((SERVED, REFUSED), (REFUSED, SERVED), []),
+    ],
+    ids=["outage", "follower", "new leader"],
+)
+def test_node_that_always_refuses_writes_has_no_outage(
+    before: tuple[WriteTally, ...], after: tuple[WriteTally, ...], expected: list[str]
+) -> None:
+    baseline = dict(zip((N1, N2), before, strict=True))
+    serving = compare(dict(zip((N1, N2), after, strict=True)), baseline=baseline)
+    assert codes(replace(fault_result(AUDIT, 0), serving=serving), 1.0) == expected
+
+
+def test_baseline_without_any_acknowledged_write_fails() -> None:
+    serving = compare({N1: REFUSED}, baseline={N1: REFUSED})
+    baseline = replace(fault_result(replace(AUDIT, fault=""), 0), serving=serving)
+    assert codes(baseline) == ["lasting-outage"]
+
+
+def test_violated_invariant_fails() -> None:
+    result = replace(fault_result(AUDIT, 0), violations=[Violation(N1, "returned false")])
+    assert codes(result) == ["invariant-violated"]
+
+
+@pytest.mark.parametrize("fault_count", [9, 63])
+def test_summary_fits_on_a_screen_and_the_report_has_the_rest(fault_count: int) -> None:
+    spans = tuple(WriteSpan(NodeId(f"n{number}"), 0, 1, 1) for number in range(30))
+    faults = [
+        fault_result(replace(AUDIT, fault=f"kill n{number}", lost=30, spans=spans), 0)
+        for number in range(fault_count)
+    ]
+    errors = [LoggedException("frame\n" * 13 + f"error {number}", [N1]) for number in range(5)]
+    result = replace(
+        PASSED,
+        passed=False,
+        workload=replace(workload_result(AUDIT), faults=faults),
+        injected=[fault.fault for fault in faults],
+        failures=[failure for fault in faults for failure in fault.failures(None)],
+        missing_processes=[MissingProcess(":global", f":job{number}", N1) for number in range(99)],
+        evidence=FailureEvidence(errors, 0, "logs", "check.rec", "mix", "report.txt"),
+    )
+    assert len(summary_lines(result)) <= 36
+    report = "\n".join(report_lines(result))
+    assert all(text in report for text in (":job98", "error 4", "n29", faults[-1].fault))
 
 
 def test_everything_short_of_a_complete_audit_is_unverified() -> None:
@@ -53,15 +115,16 @@ def test_everything_short_of_a_complete_audit_is_unverified() -> None:
     assert EXAMPLE_WORKLOAD in data_gaps(None)[0]
     assert data_gaps(replace(workload_result(AUDIT), reads_back=False))
     assert data_gaps(workload_result(replace(AUDIT, unchecked=1)))
-    assert data_gaps(workload_result(AUDIT, N1))
 
 
 @pytest.mark.wording
 def test_last_line_says_what_data_was_checked() -> None:
-    assert result_lines(PASSED)[-1].startswith("No data was checked.")
-    assert "    defmodule Workload do" in result_lines(PASSED)
+    assert summary_lines(PASSED)[-1].startswith("No data was checked.")
+    assert "    defmodule Workload do" in summary_lines(PASSED)
     audit = replace(AUDIT, lost=3, spans=(WriteSpan(N1, 2_000_000, 3_500_000, 3),))
-    lines = result_lines(replace(PASSED, workload=workload_result(audit)))
+    workload = workload_result(audit)
+    failures = workload.faults[0].failures(None)
+    lines = summary_lines(replace(PASSED, passed=False, workload=workload, failures=failures))
     assert "  Lost everywhere: 3 writes that n1 acknowledged at 1.0 to 2.5 s" in lines
     assert lines[-1].startswith("Checked 9 of 9 acknowledged writes")
 

@@ -80,6 +80,9 @@ WRONG_WORKLOADS = [
     (WRITE, "def read(_id), do: false", 3, "false"),
     (WRITE, "def read(id), do: :persistent_term.get(id, nil)", 3, "nil"),
     (WRITE, f"{READ} && :found", 3, ":found"),
+    ("def write(id), do: GenServer.call(NoSuchServer, id)", READ, 2, "no process"),
+    (WRITE, "def masterless_invariant(_id), do: :ok", 3, "masterless_invariant/0"),
+    (WRITE, "defp masterless_invariant, do: :ok", 3, "masterless_invariant/0"),
 ]
 
 
@@ -132,6 +135,7 @@ def test_reported_loss_matches_the_files_that_were_lost(
         recorded = json.loads(msgspec.json.encode(audit.latest))
         assert len(recorded.pop("spans")) == len(printed.pop("spans"))  # Their clocks differ.
         assert {each["node"] for each in printed.pop("ended_processes")} <= {"n2@127.0.0.1"}
+        del printed["serving"], printed["violations"]
         assert recorded == printed
 
 

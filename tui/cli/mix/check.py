@@ -12,6 +12,7 @@ from cluster.errors import ErrorText, ExitStatus
 from cluster.facts import Fact, WritesAudited
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.options import OTP_TICK_S
+from cluster.lab.beam.workload.file import UnresponsiveError, WorkloadError
 from cluster.lab.beam.workload.monitor import faults_in_effect
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
@@ -20,21 +21,18 @@ from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
 from tui.cli.mix.data import DataCheck, FaultResult, fault_result
 from tui.cli.mix.evidence import InjectedFault
-from tui.cli.mix.plan import START_ALONE, FaultStep
-from tui.cli.mix.report import (
-    Alarm,
-    CheckResult,
-    data_gaps,
-    describe_audit,
-    describe_multiplied,
-    result_lines,
-)
+from tui.cli.mix.failures import ENDS_SERIES, Failure, first_of_each_code
+from tui.cli.mix.plan import FaultStep, group_by_fault
+from tui.cli.mix.report import describe_audit, describe_multiplied
+from tui.cli.mix.result import Alarm, CheckCode, CheckResult, data_gaps
 from tui.cli.mix.session import MixSession, print_mix_output, run_alongside
+from tui.cli.mix.summary import summary_lines
 from tui.cli.mix.timeline import (
     QUIET_US,
     Timeline,
     TimelineEvent,
     describe_alarm,
+    describe_vanished,
 )
 from tui.cli.mix.watcher import ProcessWatcher
 from tui.cli.output import print_result, say, warn
@@ -61,13 +59,21 @@ class FaultTest:
         as_json: bool,
         max_outage_s: float | None = None,
         strict: bool = False,
+        is_brief: bool = False,
     ) -> None:
+        """With `is_brief`, print one line for each fault instead of the timeline."""
         self._session = session
         self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
         self._as_json = as_json
         self._max_outage_s = max_outage_s
         self._strict = strict
+        self._is_brief = is_brief
+        self._keeps_events = True
         self._events: list[TimelineEvent] = []
+        self._failures: list[Failure] = []
+        self._injected: list[str] = []
+        """The name of each fault that has begun."""
+        self._skipped_steps = 0
         self.failed_faults: list[InjectedFault] = []
         """The steps of the first fault that failed the check."""
         self._current_fault: list[InjectedFault] = []
@@ -93,87 +99,118 @@ class FaultTest:
                     self._report_audit(fault_result(audit, self._timeline.began))
 
         self._timeline.is_reporting = True
+        self._keeps_events = False
         await self._session.stream_and_audit(observe_with_audits)
         return EXIT_OK
 
     async def check(self, steps: Sequence[FaultStep]) -> CheckResult:
         """Run the steps. Raise `WorkloadError` if the workload is wrong."""
-        error = await run_alongside(
+        await run_alongside(
             self._run_steps(steps),
             self._session.stream_facts(self._observe),
             self._watcher.keep_collecting(),
         )
-        self.failed_faults = self.failed_faults or self._current_fault
-        return self._build_result(error)
+        return self._build_result()
 
     def _observe(self, facts: list[Fact]) -> None:
         self._timeline.observe(facts, self._session.last_poll, clock.now())
 
     def _on_event(self, event: TimelineEvent) -> None:
-        if self._as_json:
+        if self._keeps_events:
             self._events.append(event)
-        else:
-            say(f"{event.second:6.1f} s  {event.text}")
+        if not self._as_json and not self._is_brief:
+            say(event.line)
 
-    async def _run_steps(self, steps: Sequence[FaultStep]) -> ErrorText:
-        """Return the reason why the series stopped, or an empty string if it was completed."""
-        if error := await self._prepare():
-            return error
+    async def _run_steps(self, steps: Sequence[FaultStep]) -> None:
+        self._skipped_steps = len(steps)
+        await self._prepare()
         for step, following in zip_longest(steps, steps[1:]):
+            if any(failure.code in ENDS_SERIES for failure in self._failures):
+                return
             await self._wait_for_turn(step)
+            if self._is_brief and not self._current_fault:
+                self._print_progress(group_by_fault(steps))
+            self._skipped_steps -= 1
             if error := await self._inject(step):
-                return error
+                fault = self._fault_name()
+                self._end_fault(fault, [Failure("fault-failed", error, fault)])
+                return
             await asyncio.sleep(step.hold_s)
             if not (step.settles or self._is_gap_between_faults(step, following)):
                 continue
             await self._wait_for_fault_detection()
             error = await self._settle(self._timeout_s)
-            if step.continues and not error:
-                continue
-            await self._audit(step.title)
-            # The audit's reads start the processes that an application starts on demand.
-            if error and self._data is not None and not await self._settle(QUIET_US / 1e6):
-                error = ""
-            if error:
-                return error
-            if self._audit_failure() and not self.failed_faults:
-                self.failed_faults = self._current_fault
-            self._current_fault = []
-        return ""
+            if error or not step.continues:
+                await self._check_recovery(step.title or self._fault_name(), error)
 
-    async def _prepare(self) -> ErrorText:
+    async def _prepare(self) -> None:
         """Wait for the cluster to form, and start the watcher and the workload."""
         timeline = self._timeline
         await self._session.driver.start()
         if not await self._cluster_settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
             reason = timeline.unsettled_reason()
-            return (
+            text = (
                 f"The cluster did not settle after its start, so no fault was injected: {reason}."
             )
+            self._failures.append(Failure("not-settled", text))
+            return
         await self._watcher.start()
         timeline.began, timeline.is_reporting = clock.now(), True
         self._on_settled(timeline.began)
-        if self._data is not None:
-            warn(f"Trying {self._data.workload.file.path}…")
-            self._report_audit(await self._data.start(timeline.began))
-        return ""
+        if self._data is None:
+            return
+        try:
+            await self._start_workload(self._data)
+        except UnresponsiveError as error:
+            self._failures.append(Failure("unresponsive", str(error)))
+
+    async def _start_workload(self, data: DataCheck) -> None:
+        warn(f"Trying {data.workload.file.path}, and counting its failed writes without a fault…")
+        await data.workload.start()
+        try:
+            result = await data.start(self._timeline.began)
+        except WorkloadError:
+            if not self._timeline.alarms:
+                raise
+            # The application's own problem can explain whatever the workload's functions returned.
+            problem = describe_alarm(self._timeline.alarms[0])
+            raise UnresponsiveError(problem.removesuffix(".")) from None
+        self._report_audit(result)
+        self._failures += result.failures(self._max_outage_s)
+
+    def _print_progress(self, faults: Sequence[Sequence[FaultStep]]) -> None:
+        steps = faults[len(self._injected)]
+        commands = ", ".join(step.command_for(self._busiest_first) for step in steps)
+        warn(f"[{len(self._injected) + 1}/{len(faults)}] Fault: {steps[-1].title or commands}")
+
+    def _fault_name(self) -> str:
+        """Return the current fault's commands, with a number if they have been injected before."""
+        commands = ", ".join(step.command for step in self._current_fault)
+        if commands in self._injected:
+            return f"{commands} (fault {len(self._injected) + 1})"
+        return commands
 
     def _second(self) -> float:
         return (clock.now() - self._timeline.began) / 1e6
 
     async def _wait_for_turn(self, step: FaultStep) -> None:
-        if self._data is not None and not self._current_fault:
+        if self._current_fault:
+            await asyncio.sleep(step.at_s + self._delay_s - self._second())
+            return
+        if self._data is not None:
             await self._data.resume()
-            self._delay_s = max(self._delay_s, self._second() - step.at_s)
-            self._rank_nodes()
         await asyncio.sleep(step.at_s + self._delay_s - self._second())
+        # Let the latest names become old enough to be checked. Newer names don't extend the wait.
+        await asyncio.sleep((self._timeline.established_at - clock.now()) / 1e6)
+        self._delay_s = max(self._delay_s, self._second() - step.at_s)
+        self._rank_nodes()
 
     async def _inject(self, step: FaultStep) -> ErrorText:
         lab = self._session.lab
         if step.before is not None:
             step.before()
         fault = step.fault_for(self._busiest_first)
-        command = f"{START_ALONE} {fault.nodes[0]}" if step.alone else fault.text
+        command = step.command_for(self._busiest_first)
         self._current_fault.append(InjectedFault(self._second(), command, lab.log_sizes()))
         self._timeline.record_expected_processes(clock.now())
         self._timeline.emit_event("fault", f"Fault: {command}", clock.now())
@@ -210,18 +247,42 @@ class FaultTest:
             reason = "a link is still cut"
         return f"The cluster did not settle within {limit}: {reason}."
 
-    async def _audit(self, title: str) -> None:
-        """Check the data and Horde's children after the current fault."""
-        fault = title or ", ".join(step.command for step in self._current_fault)
-        if self._data is not None:
-            if self._data.workload.reads_back:
-                warn(f"Reading the writes back, with {self._timeout_s:g} s to converge…")
-            timeline = self._timeline
-            began = timeline.began + round(self._current_fault[0].second * 1e6)
-            result = await self._data.audit(fault, lambda: ends_since(timeline.view, began))
-            self._report_audit(result)
+    async def _check_recovery(self, fault: str, settle_error: ErrorText) -> None:
+        """Check the data and Horde's children after the current fault, and end that fault."""
+        failures = await self._audit(fault)
         for children in await self._watcher.count_children(fault, self._timeout_s):
             self._timeline.emit_event("multiplied", describe_multiplied(children), clock.now())
+            if self._data is not None or self._strict:
+                text = f"The children of {children.supervisor} multiplied after `{fault}`."
+                failures.append(Failure("children-multiplied", text, fault))
+        if settle_error and self._data is not None:
+            # The audit's reads start the processes that an application starts on demand.
+            if not await self._settle(QUIET_US / 1e6):
+                settle_error = ""
+        elif not settle_error and not self._timeline.has_settled:  # A problem began in the audit.
+            settle_error = await self._settle(self._timeout_s)
+        if settle_error:
+            failures.append(Failure("not-settled", settle_error, fault))
+        self._timeline.record_vanished_names()
+        self._end_fault(fault, failures)
+
+    async def _audit(self, fault: str) -> list[Failure]:
+        if self._data is None:
+            return []
+        if not self._is_brief:
+            warn(f"Checking the writes, with {self._timeout_s:g} s for each step…")
+        timeline = self._timeline
+        began = timeline.began + round(self._current_fault[0].second * 1e6)
+        result = await self._data.audit(fault, lambda: ends_since(timeline.view, began))
+        self._report_audit(result)
+        return result.failures(self._max_outage_s)
+
+    def _end_fault(self, fault: str, failures: Sequence[Failure]) -> None:
+        if failures and not self.failed_faults:
+            self.failed_faults = self._current_fault
+        self._failures += failures
+        self._injected.append(fault)
+        self._current_fault = []
 
     def _report_audit(self, result: FaultResult) -> None:
         self._timeline.emit_event("audit", describe_audit(result), clock.now())
@@ -266,37 +327,43 @@ class FaultTest:
         text = f"Settled: {nodes}, {counted(processes, ':global or Horde name')}."
         self._timeline.emit_event("settled", text, now)
 
-    def _audit_failure(self) -> ErrorText:
-        """Return the first reason why the audits so far fail the check, or an empty string."""
-        if self._data is not None and (error := self._data.result().failure(self._max_outage_s)):
-            return error
-        if self._watcher.multiplied and (self._data is not None or self._strict):
-            first = self._watcher.multiplied[0]
-            return f"The children of {first.supervisor} multiplied after `{first.fault}`."
-        return ""
-
     def _otp_cause(self) -> str:
         is_resumed = self._has_paused and not faults_in_effect(self._session.lab)
         if is_resumed and self._timeline.has_only_global_duplicates:
             return "global-after-pause"
         return ""
 
-    def _build_result(self, stop_reason: ErrorText) -> CheckResult:
+    def _checks(self) -> list[CheckCode]:
+        checks: list[CheckCode] = ["settling"]
+        if self._timeline.checked_process_count:
+            checks.append("names")
+        if self._data is not None:
+            checks.append("serving")
+            if self._data.workload.reads_back:
+                checks.append("read-back")
+            if self._data.workload.has_invariant:
+                checks.append("invariant")
+        return checks
+
+    def _build_result(self) -> CheckResult:
         timeline = self._timeline
         workload = self._data.result() if self._data is not None else None
-        error = f"{self._audit_failure()} {stop_reason}".strip()
+        failures = self._failures
         gaps = data_gaps(workload)
-        if self._strict and gaps and not error:
-            error = (
-                "The cluster recovered, but --strict also requires a complete check of its data."
-            )
+        if self._strict and gaps and not failures:
+            text = "The cluster recovered, but --strict also requires a complete check of its data."
+            failures = [Failure("data-unverified", text)]
         unverified = list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified))
+        if timeline.vanished_names:
+            unverified.append(describe_vanished(timeline.vanished_names))
+        if workload is not None:
+            unverified += workload.serving_doubts()
         if nodes := sorted(self._watcher.uncounted_nodes):
             unverified.append(f"Horde's children could not be counted on {joined(nodes)}.")
         alarms = [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms]
         return CheckResult(
-            passed=not error,
-            error=error,
+            passed=not failures,
+            error=" ".join(failure.text for failure in first_of_each_code(failures)),
             alarms=alarms,
             missing_processes=timeline.missing_processes,
             unverified=[*unverified, *gaps],
@@ -307,9 +374,14 @@ class FaultTest:
             workload=workload,
             multiplied_children=self._watcher.multiplied,
             otp_cause=self._otp_cause(),
+            failures=failures,
+            injected=self._injected,
+            skipped_steps=self._skipped_steps,
+            checks=self._checks() if self._injected else [],
+            vanished_names=timeline.vanished_names,
         )
 
 
 def print_check_result(result: CheckResult, *, as_json: bool) -> ExitStatus:
-    print_result(to_json(result) if as_json else result_lines(result))
+    print_result(to_json(result) if as_json else summary_lines(result))
     return EXIT_OK if result.passed else EXIT_FAILURE

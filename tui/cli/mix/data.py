@@ -7,13 +7,24 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
-from cluster.errors import ErrorText
+from cluster.lab.beam.workload.invariant import Violation, find_violations
 from cluster.lab.beam.workload.runner import Workload
 from cluster.lab.beam.workload.trial import try_workload
+from cluster.runtime import clock
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteState
+from tui.cli.mix.failures import Failure
+from tui.cli.mix.serving import (
+    BASELINE_SIZE,
+    BaselineSampler,
+    RecoverySampler,
+    Sample,
+    Serving,
+    compare,
+)
+from tui.cli.output import warn
 from tui.status.state.process_ends import EndKind, ProcessEnd, describe_end
 from tui.view.format import counted, joined
 
@@ -64,6 +75,9 @@ class FaultResult(Struct, frozen=True):
     example_ids: tuple[int, ...]
     not_serving: tuple[NodeId, ...]
     ended_processes: list[EndedProcess] = []
+    serving: Serving = Serving()
+    """The writes after the recovery. Without a fault, they are the baseline itself."""
+    violations: list[Violation] = []
 
     @property
     def occasion(self) -> str:
@@ -73,6 +87,52 @@ class FaultResult(Struct, frozen=True):
         """Return a text such as "3 lost everywhere, 1 unreadable", which is empty without any."""
         counts = zip((self.lost, self.missing, self.unreadable), STATE_TEXTS.values(), strict=True)
         return ", ".join(f"{count:,} {text}" for count, text in counts if count)
+
+    def describe_serving(self, nodes: Sequence[NodeId]) -> str:
+        """Compare the failed writes through some nodes with the baseline."""
+        before, after = self.serving.totals(nodes)
+        return (
+            f"{after.failed:,} of {after.sent:,} writes through {joined(nodes)} still failed "
+            f"{self.occasion}, compared with {before.failed:,} of {before.sent:,} before the faults."
+        )
+
+    def failures(self, max_outage_s: float | None) -> list[Failure]:
+        """Return the reasons why this result fails the check."""
+        failures: list[Failure] = []
+        serving = {each.node for each in self.serving.nodes if not each.after.has_only_failures}
+        if self.serving.outage:
+            text = self.describe_serving(self.serving.outage)
+            failures.append(Failure("lasting-outage", text, self.fault))
+        elif not self.fault and not serving:
+            text = "The application stopped acknowledging writes before any fault."
+            failures.append(Failure("lasting-outage", text, self.fault))
+        if counts := self.describe_failures():
+            text = f"Acknowledged writes were not read back {self.occasion}: {counts}."
+            failures.append(Failure("not-read-back", text, self.fault))
+        if self.violations:
+            nodes = joined([each.node for each in self.violations])
+            text = f"The invariant did not hold on {nodes} {self.occasion}."
+            failures.append(Failure("invariant-violated", text, self.fault))
+        worst = self.longest_outage()
+        if worst and max_outage_s is not None and worst.longest_outage_s > max_outage_s:
+            text = (
+                f"{worst.node} acknowledged no write for {worst.longest_outage_s:g} s during "
+                f"`{self.fault}`, and --max-outage is {max_outage_s:g} s."
+            )
+            failures.append(Failure("max-outage", text, self.fault))
+        return failures
+
+    def longest_outage(self) -> NodeAudit | None:
+        """Return the node with the fault's longest outage, except those that always refuse writes."""
+        refusing = {
+            each.node
+            for each in self.serving.nodes
+            if each.before.has_only_failures or each.has_new_role
+        }
+        nodes = [each for each in self.nodes if each.node not in refusing]
+        if not self.fault or not nodes:
+            return None
+        return max(nodes, key=lambda each: each.longest_outage_s)
 
 
 class WorkloadResult(Struct, frozen=True):
@@ -90,33 +150,32 @@ class WorkloadResult(Struct, frozen=True):
     unreadable: int
     faults: list[FaultResult]
 
-    def failure(self, max_outage_s: float | None) -> ErrorText:
-        """Return the first reason why the workload fails the check, or an empty string."""
-        for fault in self.faults:
-            if failures := fault.describe_failures():
-                return f"Acknowledged writes were not read back {fault.occasion}: {failures}."
-        for fault in self.faults:
-            worst = max(fault.nodes, key=lambda each: each.longest_outage_s)
-            if fault.fault and max_outage_s is not None and worst.longest_outage_s > max_outage_s:
-                return (
-                    f"{worst.node} acknowledged no write for {worst.longest_outage_s:g} s during "
-                    f"`{fault.fault}`, and --max-outage is {max_outage_s:g} s."
-                )
-        return ""
-
     def gaps(self) -> list[str]:
         """Describe what the audits couldn't show."""
-        gaps: list[str] = []
+        return [
+            f"The audit {fault.occasion} did not reach {counted(fault.unchecked, 'write')}, "
+            "so a later fault can be blamed for their loss. Lower --rate or raise --timeout."
+            for fault in self.faults
+            if fault.unchecked
+        ]
+
+    def serving_doubts(self) -> list[str]:
+        """Describe what the samples of writes couldn't show. A sound application can cause these."""
+        doubts: list[str] = []
         for fault in self.faults:
-            if fault.unchecked:
-                gaps.append(
-                    f"The audit {fault.occasion} did not reach {counted(fault.unchecked, 'write')}, "
-                    "so a later fault can be blamed for their loss. Lower --rate or raise --timeout."
+            refusing = [each.node for each in fault.serving.nodes if each.before.has_only_failures]
+            if refusing and not fault.fault:
+                doubts.append(
+                    f"{joined(refusing)} acknowledged no write before the faults, so an outage "
+                    "there can't be detected."
                 )
-            if fault.not_serving:
-                nodes = joined(fault.not_serving)
-                gaps.append(f"Writes through {nodes} were still failing {fault.occasion}.")
-        return gaps
+            if fault.serving.undecided:
+                doubts.append(
+                    f"{fault.describe_serving(fault.serving.undecided)} Chance could explain "
+                    "that. Raise --rate to decide."
+                )
+                break
+        return doubts
 
 
 def _ended_process(end: ProcessEnd, began: int) -> EndedProcess:
@@ -157,22 +216,46 @@ class DataCheck:
     def __init__(self, workload: Workload, timeout_s: float, max_outage_s: float | None) -> None:
         self.workload = workload
         self._timeout_s = timeout_s
-        self._serving_timeout_s = max(timeout_s, (max_outage_s or 0) + 1) + 1 / workload.rate
+        self._serving_timeout_s = max(timeout_s, (max_outage_s or 0) + 1)
+        self._baseline: Sample = {}
         self._faults: list[FaultResult] = []
         self._began = 0
 
     async def start(self, began: int) -> FaultResult:
-        """Start the workload. Raise `WorkloadError` if it is wrong."""
+        """Try the loaded workload, and measure the baseline. Raise `WorkloadError` if it is wrong."""
         self._began = began
-        await self.workload.start()
         audit = await try_workload(self.workload, self._timeout_s)
-        return self._record(audit)
+        self._baseline = await self._sample_baseline()
+        return await self._record(audit, compare(self._baseline, baseline=self._baseline))
 
     async def audit(self, fault: str, find_ends: Callable[[], Sequence[ProcessEnd]]) -> FaultResult:
-        not_serving = await self.workload.wait_until_serving(self._serving_timeout_s)
+        serving = await self._sample_recovery()
         await self.workload.suspend_writes()
-        audit = await self.workload.audit(fault, self._timeout_s, not_serving)
-        return self._record(audit, find_ends())
+        audit = await self.workload.audit(fault, self._timeout_s, serving.outage)
+        return await self._record(audit, serving, find_ends())
+
+    async def _sample_baseline(self) -> Sample:
+        sampler = BaselineSampler()
+        deadline = clock.now() + self._timeout_s * 1e6
+        while True:
+            is_late = clock.now() >= deadline
+            sample = await self.workload.sample_writes(BASELINE_SIZE.writes_at(self.workload.rate))
+            if (baseline := sampler.add(sample, is_late=is_late)) is not None:
+                return baseline
+
+    async def _sample_recovery(self) -> Serving:
+        sampler = RecoverySampler(self._baseline)
+        deadline = clock.now() + self._serving_timeout_s * 1e6
+        has_warned = False
+        while True:
+            is_late = clock.now() >= deadline
+            count = sampler.next_size.writes_at(self.workload.rate)
+            sample = await self.workload.sample_writes(count)
+            if (serving := sampler.add(sample, is_late=is_late)) is not None:
+                return serving
+            if not has_warned:
+                warn(f"More writes fail than before. Allowing {self._serving_timeout_s:g} s…")
+                has_warned = True
 
     async def resume(self) -> None:
         """Write again, so that the next fault meets writes that haven't been replicated yet."""
@@ -196,6 +279,11 @@ class DataCheck:
             faults=self._faults,
         )
 
-    def _record(self, audit: FaultAudit, ends: Sequence[ProcessEnd] = ()) -> FaultResult:
-        self._faults.append(fault_result(audit, self._began, ends))
+    async def _record(
+        self, audit: FaultAudit, serving: Serving, ends: Sequence[ProcessEnd] = ()
+    ) -> FaultResult:
+        """Run the invariant, and keep the result of a fault."""
+        violations = await find_violations(self.workload, self._timeout_s)
+        result = fault_result(audit, self._began, ends)
+        self._faults.append(replace(result, serving=serving, violations=violations))
         return self._faults[-1]

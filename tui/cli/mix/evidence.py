@@ -13,12 +13,14 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.logs import outline_error, read_errors
 from cluster.values.members import NodeId
 from tui.cli.output import warn
 from tui.keys import PROGRAM
+from tui.terminal import replace_control_chars
 from tui.view.format import counted
 
 EXCEPTIONS_MAX: Final = 5
@@ -53,6 +55,8 @@ class FailureEvidence(Struct, frozen=True):
     recording: str | None
     repeat: str
     """The shell command that repeats the failing fault."""
+    report: str | None = None
+    """The file with the full report and the timeline."""
 
 
 def hides_values(args: argparse.Namespace) -> bool:
@@ -90,6 +94,19 @@ def _save_logs(lab: BeamLab) -> str:
     for name in lab.log_sizes():
         shutil.copyfile(lab.log_path(name), Path(directory, f"{name.partition('@')[0]}.log"))
     return directory
+
+
+def save_report(evidence: FailureEvidence, lines: Sequence[str]) -> FailureEvidence:
+    """Save the full report beside the logs, and return the evidence with its path."""
+    if evidence.logs is None:
+        return evidence
+    path = Path(evidence.logs, "report.txt")
+    try:
+        path.write_text(replace_control_chars("\n".join([*lines, ""])), encoding="utf-8")
+    except OSError as error:
+        warn(f"Cannot save the report: {error}. Set TMPDIR to a directory with free space.")
+        return evidence
+    return replace(evidence, report=str(path))
 
 
 def _distinct_exceptions(lab: BeamLab, offsets: dict[NodeId, int]) -> list[LoggedException]:
@@ -149,6 +166,8 @@ def exception_lines(evidence: FailureEvidence) -> list[str]:
 
 def location_lines(evidence: FailureEvidence) -> list[str]:
     lines = [""]
+    if evidence.report:
+        lines.append(f"Report:    {evidence.report}")
     if evidence.logs:
         lines.append(f"Logs:      {evidence.logs}")
     if evidence.recording:

@@ -45,11 +45,19 @@ class FaultStep(NamedTuple):
         nodes = iter(nodes_by_load)
         return self.fault.with_node_names(lambda name: next(nodes) if name == BUSIEST else name)
 
+    def command_for(self, nodes_by_load: Sequence[NodeId]) -> str:
+        """Return the step as `--inject` accepts it."""
+        fault = self.fault_for(nodes_by_load)
+        return f"{START_ALONE} {fault.nodes[0]}" if self.alone else fault.text
 
-def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> list[FaultStep]:
+
+def default_fault_steps(
+    options: BeamOptions, *, late_join: bool = False, each_node: bool = False
+) -> list[FaultStep]:
     """Return a kill, a rolling restart, a split and a pause. The cluster must settle after each.
 
     `late_join` adds a restart in which the application starts before its node has peers.
+    `each_node` repeats the kill and the split for every node, because any node can hold the data.
     The pause is last, because `global` itself sometimes doesn't recover from it.
     """
     names = [options.node_name(number + 1) for number in range(options.nodes)]
@@ -57,10 +65,17 @@ def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> lis
         raise CommandError("the standard series needs at least 2 nodes; use --inject", EXIT_USAGE)
     silent_s = options.failure_detection_s + REACTION_S
     busiest, minority = (BUSIEST,), (BUSIEST,) * max(1, (len(names) - 1) // 2)
-    steps = [
-        FaultStep(FaultAction("kill", busiest), hold_s=REACTION_S),
-        FaultStep(FaultAction("start", busiest), settles=True),
-    ]
+    killed, split_off = [busiest], [minority]
+    if each_node:
+        killed = [(name,) for name in names]
+        split_off = [*killed, minority] if len(minority) > 1 else killed
+
+    steps: list[FaultStep] = []
+    for nodes in killed:
+        steps += [
+            FaultStep(FaultAction("kill", nodes), hold_s=REACTION_S),
+            FaultStep(FaultAction("start", nodes), settles=True),
+        ]
     for name in names:
         start = FaultStep(FaultAction("start", (name,)), settles=True, continues=True)
         steps += [FaultStep(FaultAction("leave", (name,))), start]
@@ -71,15 +86,26 @@ def default_fault_steps(options: BeamOptions, *, late_join: bool = False) -> lis
             FaultStep(FaultAction("leave", last)),
             FaultStep(FaultAction("start", last), settles=True, alone=True),
         ]
-    steps += [
-        FaultStep(FaultAction("partition", minority), hold_s=silent_s),
-        FaultStep(FaultAction("heal"), settles=True),
-    ]
+    for nodes in split_off:
+        steps += [
+            FaultStep(FaultAction("partition", nodes), hold_s=silent_s),
+            FaultStep(FaultAction("heal"), settles=True),
+        ]
     return [
         *steps,
         FaultStep(FaultAction("pause", busiest), hold_s=silent_s),
         FaultStep(FaultAction("resume", busiest), settles=True),
     ]
+
+
+def group_by_fault(steps: Sequence[FaultStep]) -> list[list[FaultStep]]:
+    """Split a series after each step that ends a fault."""
+    faults: list[list[FaultStep]] = [[]]
+    for step in steps:
+        faults[-1].append(step)
+        if step.settles and not step.continues:
+            faults.append([])
+    return [fault for fault in faults if fault]
 
 
 def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> list[FaultStep]:

@@ -1,76 +1,24 @@
-"""The result of `mix --check`, and its text."""
+"""The full report of `mix --check`, which a failed check keeps in a file. `summary` shortens it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from msgspec import Struct
-
 from tui.cli.mix.children import MultipliedChildren
 from tui.cli.mix.data import STATE_TEXTS, FaultResult, WorkloadResult
-from tui.cli.mix.evidence import FailureEvidence, exception_lines, location_lines
-from tui.cli.mix.timeline import NAMES_SHOWN, MissingProcess, ProcessOutage, TimelineEvent
+from tui.cli.mix.evidence import exception_lines, location_lines
+from tui.cli.mix.result import EXAMPLE_WORKLOAD, NO_READ, NO_WORKLOAD, CheckResult, data_gaps
+from tui.cli.mix.timeline import NAMES_SHOWN
 from tui.view.format import capitalized, counted
 
 SPANS_SHOWN: Final = 3
-ENDED_SHOWN: Final = 10
-ERROR_WIDTH: Final = 240
-EXAMPLE_WORKLOAD: Final = """\
-defmodule Workload do
-  def write(id), do: MyApp.put(id, "value")
-  def read(id), do: MyApp.get(id) == "value"
-end"""
-NO_WORKLOAD: Final = (
-    "No data was checked. Adapt this workload, save it as workload.exs, and add "
-    f"--workload workload.exs:\n{EXAMPLE_WORKLOAD}"
-)
-NO_READ: Final = "No data was checked, because the workload doesn't define Workload.read/1."
 OTP_CAUSES: Final = {
     "global-after-pause": (
         "in any application, :global can fail to merge its names when a paused node resumes. To "
         "omit the pause, list the other faults with --inject."
     ),
 }
-
-
-class Alarm(Struct, frozen=True):
-    code: str
-    subcode: str
-    text: str
-    next_step: str = ""
-
-
-class CheckResult(Struct, frozen=True):
-    """The document that `--json` prints."""
-
-    passed: bool
-    error: str
-    """The reason why the check failed, or an empty string if it passed."""
-    alarms: list[Alarm]
-    missing_processes: list[MissingProcess]
-    unverified: list[str]
-    net_ticktime: int
-    timeline: list[TimelineEvent]
-    checked_names: int = 0
-    """The number of `:global` and Horde names that had to survive the faults."""
-    not_taken_over: list[ProcessOutage] = []
-    evidence: FailureEvidence | None = None
-    workload: WorkloadResult | None = None
-    multiplied_children: list[MultipliedChildren] = []
-    otp_cause: str = ""
-    """A key of `OTP_CAUSES`, if OTP itself explains why the cluster didn't settle."""
-
-
-def data_gaps(workload: WorkloadResult | None) -> list[str]:
-    """Describe the data that wasn't checked. `--strict` fails unless the list is empty."""
-    if workload is None:
-        return [NO_WORKLOAD]
-    if not workload.faults:
-        return ["No data was checked, because the workload didn't start."]
-    if not workload.reads_back:
-        return [NO_READ, *workload.gaps()]
-    return workload.gaps()
 
 
 def describe_audit(fault: FaultResult) -> str:
@@ -89,22 +37,22 @@ def describe_multiplied(children: MultipliedChildren) -> str:
     )
 
 
-def result_lines(result: CheckResult) -> list[str]:
-    """Return the text that follows the timeline."""
-    lines = exception_lines(result.evidence) if result.evidence else []
+def report_lines(result: CheckResult) -> list[str]:
+    lines = [event.line for event in result.timeline]
+    if result.evidence is not None:
+        lines += exception_lines(result.evidence)
     lines.append("")
     if result.workload is not None:
         for fault in result.workload.faults:
-            if fault.fault or fault.spans or fault.not_serving:
-                lines += [*_fault_lines(fault), ""]
-    lines.append(_verdict(result))
-    lines += [f"  {line}" for line in _detail_lines(result)]
+            lines += [*_fault_lines(fault), ""]
+    lines += [f"Failed: {failure.text}" for failure in result.failures]
+    lines += [f"  {line}" for line in [*detail_lines(result), *unverified_lines(result)]]
     if result.evidence is not None:
         lines += location_lines(result.evidence)
-    return [*lines, "", *_closing_lines(result.workload)]
+    return [*lines, "", *closing_lines(result.workload)]
 
 
-def _closing_lines(workload: WorkloadResult | None) -> list[str]:
+def closing_lines(workload: WorkloadResult | None) -> list[str]:
     """Return the end of the output, which says what data was checked."""
     if workload is None:
         advice = (
@@ -122,17 +70,7 @@ def _closing_lines(workload: WorkloadResult | None) -> list[str]:
     return [summary]
 
 
-def _verdict(result: CheckResult) -> str:
-    if not result.passed:
-        return f"Failed: {result.error}"
-    checked = "No process was checked, because there were no :global or Horde names."
-    if result.checked_names:
-        names = counted(result.checked_names, ":global or Horde name")
-        checked = f"Checked {names}; none is missing."
-    return f"Passed: no alarm remains. {checked}"
-
-
-def _detail_lines(result: CheckResult) -> Iterator[str]:
+def detail_lines(result: CheckResult) -> Iterator[str]:
     if result.otp_cause:
         yield f"Caused by OTP: {OTP_CAUSES[result.otp_cause]}"
     for alarm in result.alarms:
@@ -150,6 +88,9 @@ def _detail_lines(result: CheckResult) -> Iterator[str]:
         )
     if (omitted := len(result.not_taken_over) - NAMES_SHOWN) > 0:
         yield f"--json lists {counted(omitted, 'more name')} without a takeover."
+
+
+def unverified_lines(result: CheckResult) -> Iterator[str]:
     for text in result.unverified:
         if text not in (NO_WORKLOAD, NO_READ):  # The closing lines have these texts.
             yield f"Unverified: {text}"
@@ -164,16 +105,21 @@ def _fault_lines(fault: FaultResult) -> Iterator[str]:
             f"  {each.node:{width}}{each.acknowledged:14,}{each.refused:9,}{each.unknown:9,}"
             f"{each.longest_outage_s:6.1f} s{each.missing:9,}{each.unreadable:12,}"
         )
-    yield from _span_lines(fault)
+    for each in fault.serving.nodes:
+        yield (
+            f"  Failed writes through {each.node}: {each.after.failed:,} of {each.after.sent:,}, "
+            f"compared with {each.before.failed:,} of {each.before.sent:,} before the faults"
+        )
+    yield from span_lines(fault)
     if fault.example_ids:
-        yield f"  Example IDs: {', '.join(map(str, fault.example_ids[:NAMES_SHOWN]))}"
+        yield f"  Example IDs: {', '.join(map(str, fault.example_ids))}"
     if fault.lost and fault.fault:
         yield from _ended_process_lines(fault)
-    write_errors = [(each.node, each.write_error) for each in fault.nodes if each.write_error]
-    read_errors = [(each.node, each.read_error) for each in fault.nodes if each.read_error]
-    for node, error in write_errors[:1] + read_errors[:1]:
-        shortened = error if len(error) <= ERROR_WIDTH else f"{error[:ERROR_WIDTH]}…"
-        yield f"  Last error on {node}: {shortened}"
+    for violation in fault.violations:
+        yield f"  Invariant on {violation.node}: {violation.error}"
+    for each in fault.nodes:
+        for error in filter(None, (each.write_error, each.read_error)):
+            yield f"  Last error on {each.node}: {error}"
 
 
 def _ended_process_lines(fault: FaultResult) -> Iterator[str]:
@@ -181,13 +127,11 @@ def _ended_process_lines(fault: FaultResult) -> Iterator[str]:
         yield "  No process with a :global or Horde name was seen to end in this fault."
         return
     yield "  Named processes that ended or restarted in this fault:"
-    for process in fault.ended_processes[:ENDED_SHOWN]:
+    for process in fault.ended_processes:
         yield f"  {process.second:6.1f} s  {process.text}"
-    if (omitted := len(fault.ended_processes) - ENDED_SHOWN) > 0:
-        yield f"    --json lists {counted(omitted, 'more process', 'more processes')}."
 
 
-def _span_lines(fault: FaultResult) -> Iterator[str]:
+def span_lines(fault: FaultResult) -> Iterator[str]:
     for state, node in sorted({(span.state, span.node) for span in fault.spans}):
         spans = [span for span in fault.spans if (span.state, span.node) == (state, node)]
         periods = [(span.first_second, span.last_second) for span in spans]

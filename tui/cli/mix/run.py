@@ -15,17 +15,19 @@ from cluster.errors import ExitStatus
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.logs import read_tail
 from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, SHUTDOWN_TIMEOUT_S, BeamOptions
-from cluster.lab.beam.workload.file import WorkloadFile
+from cluster.lab.beam.workload.file import WorkloadError, WorkloadFile
 from cluster.lab.demo import listen_for_stop_signals
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
 from tui.cli.mix.check import FaultTest, print_check_result
-from tui.cli.mix.evidence import collect_evidence, hides_values, location_lines
+from tui.cli.mix.evidence import collect_evidence, hides_values, location_lines, save_report
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
-from tui.cli.mix.report import CheckResult
+from tui.cli.mix.report import report_lines
+from tui.cli.mix.result import CheckResult
 from tui.cli.mix.session import MixSession, print_mix_output
+from tui.cli.mix.shared_files import WorkingDirectory
 from tui.cli.options import appearance_from_args
 from tui.cli.output import print_result, warn
 from tui.cli.text.json_text import to_json
@@ -61,7 +63,11 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
             steps = (
                 parse_fault_steps(args.inject, options)
                 if args.inject
-                else default_fault_steps(options, late_join=workload is not None or args.strict)
+                else default_fault_steps(
+                    options,
+                    late_join=workload is not None or args.strict,
+                    each_node=workload is not None,
+                )
             )
         appearance = appearance_from_args(args)
         with _record_session(session, args.record):
@@ -75,7 +81,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
                 return INTERRUPTED
             with _record_session(session, args.record):
                 return await _run_session(session, appearance)
-        except StartError:
+        except (StartError, WorkloadError):
             if args.check and session.lab.log_sizes():
                 evidence = collect_evidence(session.lab, args, (), None)
             raise
@@ -106,13 +112,24 @@ async def _run_check(
     """Run the check. It is always recorded, so that a failure can be replayed."""
     warn(_tick_note(session.lab.beam))
     test = FaultTest(
-        session, args.timeout, as_json=args.json, max_outage_s=args.max_outage, strict=args.strict
+        session,
+        args.timeout,
+        as_json=args.json,
+        max_outage_s=args.max_outage,
+        strict=args.strict,
+        is_brief=session.workload is not None and not args.inject,
     )
     recording = args.record or session.lab.root / "check.rec"
+    directory = WorkingDirectory(session.lab.beam.project, own_paths=[recording, session.lab.root])
     with _record_session(session, recording, announce=args.record is not None):
         result = await test.check(steps)
+    if files := directory.changed_files(list(session.lab.ports)):
+        result = replace(
+            result, shared_files=files, unverified=[*result.unverified, files.describe()]
+        )
     if not result.passed:
         evidence = collect_evidence(session.lab, args, test.failed_faults, recording)
+        evidence = save_report(evidence, report_lines(replace(result, evidence=evidence)))
         result = replace(result, evidence=evidence)
     return print_check_result(result, as_json=args.json)
 

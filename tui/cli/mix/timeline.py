@@ -39,6 +39,10 @@ class TimelineEvent(Struct, frozen=True):
     kind: EventKind
     text: str
 
+    @property
+    def line(self) -> str:
+        return f"{self.second:6.1f} s  {self.text}"
+
 
 class MissingProcess(Struct, frozen=True):
     registry: str
@@ -65,6 +69,10 @@ class Timeline:
         self._registered_at: dict[_ProcessName, int] = {}
         self._expected: dict[_ProcessName, NodeId] = {}
         """The names that must come back, each with the node that last ran it."""
+        self._young: dict[_ProcessName, NodeId] = {}
+        """The names that were too new to be expected back when the current fault began."""
+        self.vanished_names: list[MissingProcess] = []
+        """The young names that were gone after their fault, without having ended normally."""
         self._duplicated_at: dict[_ProcessName, int] = {}
         """The time at which each name last ran twice, if it hasn't run steadily since."""
         self._ended_on: dict[_ProcessName, NodeId] = {}
@@ -85,6 +93,11 @@ class Timeline:
     @property
     def checked_process_count(self) -> int:
         return len(self._expected)
+
+    @property
+    def established_at(self) -> int:
+        """The time from which every name that is registered now is expected to survive a fault."""
+        return max(self._registered_at.values(), default=0) + ESTABLISHED_US
 
     @property
     def has_only_global_duplicates(self) -> bool:
@@ -117,6 +130,14 @@ class Timeline:
         for name, since in self._registered_at.items():
             if now - since >= ESTABLISHED_US:
                 self._expected[name] = self._hosts[name][0]
+            else:
+                self._young[name] = self._hosts[name][0]
+
+    def record_vanished_names(self) -> None:
+        """Note that the cluster has had its time to recover from the current fault."""
+        for name in sorted(self._young.keys() - self._hosts.keys() - self._expected.keys()):
+            self.vanished_names.append(MissingProcess(*name, self._young[name]))
+        self._young.clear()
 
     def record_normal_exit(self, name: _ProcessName, node: NodeId, now: int) -> None:
         """Stop expecting a name whose process has finished. One of two duplicates must survive."""
@@ -125,6 +146,7 @@ class Timeline:
         if name in self._registered_at:
             self._registered_at[name] = now
         self._stranded_at.pop(name, None)
+        self._young.pop(name, None)
         if self._expected.pop(name, None) is not None:
             self._ended_on[name] = node
             text = f"Ended normally on {node}: {_describe_names([name])}"
@@ -246,6 +268,14 @@ def _process_move_kind_and_text(
 def _describe_names(names: list[_ProcessName]) -> str:
     shown = ", ".join(f"{name} ({registry})" for registry, name in names[:NAMES_SHOWN])
     return shown + f" and {len(names) - NAMES_SHOWN} more" * (len(names) > NAMES_SHOWN)
+
+
+def describe_vanished(processes: Sequence[MissingProcess]) -> str:
+    names = _describe_names(sorted({(each.registry, each.name) for each in processes}))
+    return (
+        f"{names} vanished in a fault. A name that is less than {ESTABLISHED_US / 1e6:g} s old "
+        "might be temporary, so it isn't required to come back."
+    )
 
 
 def describe_alarm(alarm: Finding) -> str:

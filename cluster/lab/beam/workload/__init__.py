@@ -6,5 +6,6 @@ lost. An `audit` reads each ID through every node, and repeats the reads that fa
 may still be converging. Reads can also repair replicas, so the caller chooses when to audit.
 
 `runner` connects these parts, `outcomes` measures each node's outages, `trial` rejects a wrong
-workload before any fault, and `monitor` schedules the audits of a dashboard.
+workload before any fault, `invariant` runs the workload's own check, and `monitor` schedules the
+audits of a dashboard.
 """

@@ -12,7 +12,6 @@ from cluster.input_limits import read_file
 from cluster.lab.beam.driver import Reply
 from cluster.lab.lab_facts import LabError
 from cluster.text_files import decode_text
-from cluster.values.members import NodeId
 
 BYTES_MAX: Final = 2**20
 INVARIANT: Final = "masterless_invariant"
@@ -29,10 +28,10 @@ class WorkloadError(LabError):
 
 
 class UnresponsiveError(LabError):
-    """The workload's calls time out before any fault, which is the application's failure."""
+    """The application hangs or has an alarm before any fault, so the workload can't be tried."""
 
-    def __init__(self, failure: str, node: NodeId) -> None:
-        message = f"The application did not respond before any fault. {failure} on {node}."
+    def __init__(self, problem: str) -> None:
+        message = f"The application did not serve the workload before any fault. {problem}."
         super().__init__(message, kind="unresponsive")
 
 

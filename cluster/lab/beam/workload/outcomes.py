@@ -4,11 +4,45 @@ from __future__ import annotations
 
 from collections import Counter
 
+from msgspec import Struct
+
 from cluster.analysis.availability import NO_OUTAGE, AvailabilityTracker
 from cluster.analysis.history import ClientOperation, OperationOutcome
 from cluster.config import TimeUs
-from cluster.values.members import NodeId
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.writes import NodeAudit, NodeWrites
+
+
+class WriteTally(Struct, frozen=True):
+    """A number of writes, and how many of them weren't acknowledged."""
+
+    sent: int = 0
+    failed: int = 0
+
+    def __add__(self, other: WriteTally) -> WriteTally:
+        return WriteTally(self.sent + other.sent, self.failed + other.failed)
+
+    @property
+    def failed_share(self) -> float:
+        return self.failed / self.sent if self.sent else 0.0
+
+    @property
+    def has_only_failures(self) -> bool:
+        return self.failed == self.sent
+
+
+class WriteSample:
+    """Counts writes by the time at which they were due, so a write that hangs counts as failed."""
+
+    def __init__(self) -> None:
+        self.due: Counter[NodeId] = Counter()
+        self.acknowledged: Counter[NodeId] = Counter()
+
+    def tallies(self) -> dict[NodeId, WriteTally]:
+        return {
+            node: WriteTally(self.due[node], failed=self.due[node] - self.acknowledged[node])
+            for node in sorted(self.due, key=natural_sort_key)
+        }
 
 
 class NodeOutcomes:

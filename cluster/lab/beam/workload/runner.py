@@ -23,7 +23,7 @@ from cluster.lab.beam.workload.file import (
     WorkloadFile,
 )
 from cluster.lab.beam.workload.ledger import AcknowledgedWrite, Ledger, count_by_state, spans_of
-from cluster.lab.beam.workload.outcomes import NodeOutcomes
+from cluster.lab.beam.workload.outcomes import NodeOutcomes, WriteSample, WriteTally
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -66,6 +66,7 @@ class Workload:
         self._next_id = self.first_id
         self._emit = emit
         self._is_writing = True
+        self._sample: WriteSample | None = None
         self._loops = TaskSet()
         self._writes = TaskSet()
         self._waiting_for_setup: set[NodeId] = set()
@@ -91,7 +92,7 @@ class Workload:
             problem, _ = self.file.problem_and_line(reply)
             failure = f"{self.file.path}: loading the file {problem}"
             if reply.timed_out:
-                raise UnresponsiveError(failure, node)
+                raise UnresponsiveError(f"{failure} on {node}")
             raise WorkloadError(failure)
         functions = reply.text.split()
         names = {function.rpartition("/")[0] for function in functions}
@@ -131,6 +132,20 @@ class Workload:
                 return failing
             await asyncio.sleep(POLL_S)
 
+    async def sample_writes(self, count: int) -> dict[NodeId, WriteTally]:
+        """Wait for the outcomes of the next `count` writes through each running node."""
+        await asyncio.gather(*map(self.driver.set_up, self.driver.running_nodes()))
+        sample = self._sample = WriteSample()
+        try:
+            while max(sample.due.values(), default=0) < count and self.driver.running_nodes():
+                self.driver.check_running()
+                await asyncio.sleep(POLL_S)
+        finally:
+            self._sample = None
+        if self._writes:
+            await asyncio.wait(self._writes)
+        return sample.tallies()
+
     def _outcomes_of(self, node: NodeId) -> NodeOutcomes:
         if node not in self.outcomes:
             self.outcomes[node] = NodeOutcomes(node)
@@ -148,12 +163,14 @@ class Workload:
             # In a fixed order, `rem(id, 3)` would always send a key through the same node.
             rng.shuffle(targets)
             for outcomes in targets:
+                if self._sample is not None:
+                    self._sample.due[outcomes.node] += 1
                 if self._is_writing and outcomes.node not in self._waiting_for_setup:
-                    self._writes.spawn(self._write_through(outcomes))
+                    self._writes.spawn(self._write_through(outcomes, self._sample))
             due = max(due + 1 / self.rate, loop.time() - CATCH_UP_S)
             await asyncio.sleep(due - loop.time())
 
-    async def _write_through(self, outcomes: NodeOutcomes) -> None:
+    async def _write_through(self, outcomes: NodeOutcomes, sample: WriteSample | None) -> None:
         with suppress(LabError):  # The next audit reports that the driver has exited.
             self._waiting_for_setup.add(outcomes.node)
             setup = await self.driver.set_up(outcomes.node)
@@ -169,6 +186,8 @@ class Workload:
             else:
                 reply = Reply("error", f"could not be loaded: {setup.text}")
             self._record_write(outcomes, write_id, reply)
+            if sample is not None and reply.status == "ok":
+                sample.acknowledged[outcomes.node] += 1
             if self.on_write is not None:
                 self.on_write(outcomes.node, sent_at, reply)
 

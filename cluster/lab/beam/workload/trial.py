@@ -55,7 +55,7 @@ def _check_acknowledged(workload: Workload) -> None:
         return
     for outcomes in workload.outcomes.values():
         if outcomes.last_timeout:
-            raise UnresponsiveError(outcomes.last_timeout, outcomes.node)
+            raise UnresponsiveError(f"{outcomes.last_timeout} on {outcomes.node}")
     for outcomes in workload.outcomes.values():
         if outcomes.last_error:
             raise WorkloadError(
@@ -69,7 +69,9 @@ async def _check_reads_respond(workload: Workload, node: NodeId) -> None:
         if write.state == "unreadable" and node in write.failed_on:
             reply = await workload.read(node, write.id)
             if reply.timed_out:
-                raise UnresponsiveError(workload.file.describe_failure("read", reply), node)
+                raise UnresponsiveError(
+                    f"{workload.file.describe_failure('read', reply)} on {node}"
+                )
             return
 
 
@@ -85,7 +87,7 @@ async def _check_unwritten_id(workload: Workload, node: NodeId, write_id: int) -
                 "measure only outages, remove the function."
             )
         if not attempts_left and reply.timed_out:
-            raise UnresponsiveError(workload.file.describe_failure("read", reply), node)
+            raise UnresponsiveError(f"{workload.file.describe_failure('read', reply)} on {node}")
         if not attempts_left:
             raise WorkloadError(
                 f"{workload.file.describe_failure('read', reply)} on {node}. It must return false "

@@ -1,0 +1,125 @@
+"""Tests of `mix --check` on the applications in `samples/`, each in a sound and a broken form."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+
+from cluster.lab.beam.cluster import is_elixir_installed
+from cluster.lab.beam.workload import trial
+from masterless import main
+from tui.cli.mix import data, serving
+from tui.cli.mix.serving import SampleSize
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.real,
+    pytest.mark.skipif(not is_elixir_installed(), reason="NO ELIXIR HERE: mix is not tested"),
+]
+
+SAMPLES = Path(__file__).with_name("samples")
+FAILURES = {
+    "Owner": "not-read-back",
+    "Fence": "lasting-outage",
+    "Shards": "lasting-outage",
+    "Scheduler": "invariant-violated",
+    "Snapshot": "unresponsive",
+}
+"""The code with which the broken form of each application must fail."""
+Result = dict[str, Any]
+Check = Callable[..., Result]
+
+
+@pytest.fixture
+def check(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> Check:
+    """Return a function that checks one form of an application, and returns the JSON result."""
+    monkeypatch.setenv("ERL_FLAGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    project = shutil.copytree(SAMPLES, tmp_path / "samples")
+
+    def run(sample: str, form: str, node: int, options: str, database: str = "../rows") -> Result:
+        (project / database).mkdir()
+        variables = f"SAMPLE={sample} SAMPLE_FORM={form} SAMPLE_NODE={node}".split()
+        words = ["mix", str(project), "--check", "--json", "--strict", *options.split()]
+        words += ["--workload", str(project / "workload.exs")]
+        for variable in (*variables, f"SAMPLE_DATABASE={database}"):
+            words += ["--env", variable]
+        status = main(words)
+        result = json.loads(capsys.readouterr().out)
+        assert status == (0 if result["passed"] else 1), result["error"]
+        return result
+
+    return run
+
+
+@pytest.fixture
+def short_waits(monkeypatch: pytest.MonkeyPatch) -> str:
+    """Keep the number of writes in each sample, and return options that send them sooner."""
+    monkeypatch.setattr(data, "BASELINE_SIZE", SampleSize(seconds=0, writes=120))
+    monkeypatch.setattr(serving, "FIRST_SIZE", SampleSize(seconds=0, writes=40))
+    monkeypatch.setattr(serving, "REPEATED_SIZE", SampleSize(seconds=0, writes=60))
+    monkeypatch.setattr(trial, "FIRST_WRITE_S", 7)
+    return "--nodes 2 --rate 40"
+
+
+def draw_node(sample: str, seed: int, nodes: int) -> int:
+    return Random(f"{sample} {seed}").randint(1, nodes)
+
+
+def assert_fails_for_its_defect(result: Result, sample: str, node: int) -> None:
+    name = f"n{node}@127.0.0.1"
+    assert {failure["code"] for failure in result["failures"]} == {FAILURES[sample]}
+    if sample == "Owner":
+        (failure,) = result["failures"]
+        assert failure["fault"] == f"kill {name}, start {name}"
+    elif sample in ("Fence", "Shards"):
+        assert result["workload"]["faults"][-1]["not_serving"] == [name]
+    elif sample == "Snapshot":
+        assert "snapshot" in Path(result["evidence"]["logs"], f"n{node}.log").read_text()
+    assert result["failures"][0]["text"] in Path(result["evidence"]["report"]).read_text()
+
+
+@pytest.mark.parametrize("sample", FAILURES)
+def test_broken_form_fails_in_one_fault(sample: str, check: Check, short_waits: str) -> None:
+    node = draw_node(sample, seed=0, nodes=2)
+    killed = 3 - node if sample in ("Fence", "Shards") else node
+    faults = f"--timeout 4 --inject 0 kill n{killed} --inject 0 start n{killed}"
+    assert_fails_for_its_defect(
+        check(sample, "broken", node, f"{short_waits} {faults}"), sample, node
+    )
+
+
+def test_sound_form_passes_one_fault_and_its_shared_files_are_reported(
+    check: Check, short_waits: str
+) -> None:
+    faults = "--inject 0 kill n2 --inject 0 start n2"
+    result = check("Fence", "sound", 1, f"{short_waits} {faults}", database="uploads")
+    assert result["failures"] == []
+    assert result["checks"] == ["settling", "serving", "read-back", "invariant"]
+    assert result["shared_files"]["count"] >= result["workload"]["acknowledged"]
+
+
+@pytest.mark.sweep
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("sample", FAILURES)
+def test_broken_form_fails_the_standard_series(sample: str, check: Check) -> None:
+    node = draw_node(sample, seed=1, nodes=3)
+    assert_fails_for_its_defect(check(sample, "broken", node, ""), sample, node)
+
+
+@pytest.mark.sweep
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("sample", FAILURES)
+def test_sound_form_passes_the_standard_series(sample: str, seed: int, check: Check) -> None:
+    result = check(sample, "sound", draw_node(sample, seed, nodes=3), "")
+    assert result["failures"] == []
+    assert (len(result["injected"]), result["shared_files"]) == (9, None)

@@ -1,0 +1,38 @@
+"""The reasons why `mix --check` fails."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, Literal
+
+from msgspec import Struct
+
+FailureCode = Literal[
+    "unresponsive",
+    "fault-failed",
+    "not-settled",
+    "lasting-outage",
+    "max-outage",
+    "not-read-back",
+    "invariant-violated",
+    "children-multiplied",
+    "data-unverified",
+]
+ENDS_SERIES: Final[frozenset[FailureCode]] = frozenset(
+    {"unresponsive", "fault-failed", "not-settled", "lasting-outage", "invariant-violated"}
+)
+"""The failures that persist, so that every later fault would be blamed for them too."""
+
+
+class Failure(Struct, frozen=True):
+    code: FailureCode
+    text: str
+    fault: str = ""
+    """The fault after which the failure was found, or an empty string if no fault caused it."""
+
+
+def first_of_each_code(failures: Iterable[Failure]) -> list[Failure]:
+    first: dict[FailureCode, Failure] = {}
+    for failure in failures:
+        first.setdefault(failure.code, failure)
+    return list(first.values())

@@ -1,0 +1,76 @@
+"""The result of `mix --check`."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from tui.cli.mix.children import MultipliedChildren
+from tui.cli.mix.data import WorkloadResult
+from tui.cli.mix.evidence import FailureEvidence
+from tui.cli.mix.failures import Failure
+from tui.cli.mix.shared_files import SharedFiles
+from tui.cli.mix.timeline import MissingProcess, ProcessOutage, TimelineEvent
+
+EXAMPLE_WORKLOAD: Final = """\
+defmodule Workload do
+  def write(id), do: MyApp.put(id, "value")
+  def read(id), do: MyApp.get(id) == "value"
+end"""
+NO_WORKLOAD: Final = (
+    "No data was checked. Adapt this workload, save it as workload.exs, and add "
+    f"--workload workload.exs:\n{EXAMPLE_WORKLOAD}"
+)
+NO_READ: Final = "No data was checked, because the workload doesn't define Workload.read/1."
+
+CheckCode = Literal["settling", "names", "serving", "read-back", "invariant"]
+
+
+class Alarm(Struct, frozen=True):
+    code: str
+    subcode: str
+    text: str
+    next_step: str = ""
+
+
+class CheckResult(Struct, frozen=True):
+    """The document that `--json` prints."""
+
+    passed: bool
+    error: str
+    """The reason why the check failed, or an empty string if it passed."""
+    alarms: list[Alarm]
+    missing_processes: list[MissingProcess]
+    unverified: list[str]
+    net_ticktime: int
+    timeline: list[TimelineEvent]
+    checked_names: int = 0
+    """The number of `:global` and Horde names that had to survive the faults."""
+    not_taken_over: list[ProcessOutage] = []
+    evidence: FailureEvidence | None = None
+    workload: WorkloadResult | None = None
+    multiplied_children: list[MultipliedChildren] = []
+    otp_cause: str = ""
+    """A key of `OTP_CAUSES`, if OTP itself explains why the cluster didn't settle."""
+    failures: list[Failure] = []
+    injected: list[str] = []
+    """The faults that were injected, in order."""
+    skipped_steps: int = 0
+    """Number of steps that weren't injected, because a failure ended the series."""
+    checks: list[CheckCode] = []
+    """The checks that ran after each fault."""
+    vanished_names: list[MissingProcess] = []
+    """The names that disappeared in a fault, but were too new to be expected back."""
+    shared_files: SharedFiles | None = None
+
+
+def data_gaps(workload: WorkloadResult | None) -> list[str]:
+    """Describe the data that wasn't checked. `--strict` fails unless the list is empty."""
+    if workload is None:
+        return [NO_WORKLOAD]
+    if not workload.faults:
+        return ["No data was checked, because the workload didn't start."]
+    if not workload.reads_back:
+        return [NO_READ, *workload.gaps()]
+    return workload.gaps()

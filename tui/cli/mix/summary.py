@@ -1,0 +1,155 @@
+"""The text that `mix --check` prints at its end. It fits on about one screen."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from tui.cli.mix.data import FaultResult
+from tui.cli.mix.evidence import FailureEvidence, location_lines
+from tui.cli.mix.failures import Failure, first_of_each_code
+from tui.cli.mix.report import closing_lines, detail_lines, span_lines, unverified_lines
+from tui.cli.mix.result import CheckCode, CheckResult
+from tui.cli.mix.serving import total
+from tui.cli.text.layout import format_table
+from tui.view.format import counted
+
+FAULTS_SHOWN: Final = 14
+"""Number of rows above which the table has only the first faults that failed."""
+LINES_SHOWN: Final = 3
+"""Number of lines of one kind that a failed check prints. Its kept report has all lines."""
+EXCEPTION_LINES: Final = 3
+FAULT_WIDTH: Final = 32
+ERROR_WIDTH: Final = 200
+CHECK_TEXTS: Final[dict[CheckCode, str]] = {
+    "settling": "the nodes reconnect without an alarm",
+    "names": "names come back",
+    "serving": "no more writes fail than before",
+    "read-back": "every node reads all acknowledged writes",
+    "invariant": "the invariant holds",
+}
+
+
+def summary_lines(result: CheckResult) -> list[str]:
+    lines = [""]
+    if result.injected:
+        checks = "; ".join(CHECK_TEXTS[code] for code in result.checks)
+        lines += [*_table_lines(result), f"Checked after each fault: {checks}.", ""]
+    if result.passed:
+        lines.append(f"Passed: no alarm remains. {_checked_names(result)}")
+        lines += [f"  {line}" for line in detail_lines(result)]
+    else:
+        lines += _failure_lines(result)
+        lines += _first_lines(detail_lines(result))
+    lines += [f"  {line}" for line in unverified_lines(result)]
+    if result.evidence is not None:
+        lines += [*_exception_lines(result.evidence), *location_lines(result.evidence)]
+    return [*lines, "", *closing_lines(result.workload)]
+
+
+def _checked_names(result: CheckResult) -> str:
+    if result.vanished_names:
+        names = counted(result.checked_names, "established name")
+        return f"Checked {names}, but {counted(len(result.vanished_names), 'new name')} vanished."
+    if result.checked_names:
+        return f"Checked {counted(result.checked_names, ':global or Horde name')}; none is missing."
+    return "No process was checked, because no :global or Horde name lasted until a fault."
+
+
+def _table_lines(result: CheckResult) -> list[str]:
+    """List the injected faults, each with its result."""
+    audits = [fault for fault in result.workload.faults if fault.fault] if result.workload else []
+    heading = ["Fault", "Outage", "Failed after", "Result"] if audits else ["Fault", "Result"]
+    rows: list[list[str]] = []
+    failed_rows: list[list[str]] = []
+    for number, name in enumerate(result.injected):
+        audit = audits[number] if number < len(audits) else None
+        failures = [failure for failure in result.failures if failure.fault == name]
+        row = [_shortened(re.sub(r"@[\w.-]+", "", name), FAULT_WIDTH)]
+        if audits:
+            row += _write_cells(audit) if audit else ["", ""]
+        row.append(
+            ", ".join(_result_cell(each, audit) for each in first_of_each_code(failures)) or "ok"
+        )
+        rows.append(row)
+        if failures:
+            failed_rows.append(row)
+    shown = rows if len(rows) <= FAULTS_SHOWN else failed_rows[:LINES_SHOWN]
+    lines = format_table([heading, *shown]) if shown else []
+    if len(shown) < len(rows):
+        lines.append(f"Injected {counted(len(rows), 'fault')}, of which {len(failed_rows)} failed.")
+    if result.skipped_steps:
+        lines.append(
+            f"The failure ended the series, with {counted(result.skipped_steps, 'step')} left."
+        )
+    return lines
+
+
+def _write_cells(audit: FaultResult) -> list[str]:
+    worst = audit.longest_outage()
+    after = total(each.after for each in audit.serving.nodes)
+    return [
+        f"{worst.longest_outage_s:.1f} s" if worst else "",
+        f"{after.failed:,} of {after.sent:,}",
+    ]
+
+
+def _result_cell(failure: Failure, audit: FaultResult | None) -> str:
+    if failure.code == "not-read-back" and audit is not None:
+        return audit.describe_failures()
+    return failure.code
+
+
+def _failure_lines(result: CheckResult) -> Iterator[str]:
+    """Describe the first failure of each kind."""
+    audits = result.workload.faults if result.workload else []
+    for failure in first_of_each_code(result.failures):
+        yield f"Failed: {failure.text}"
+        if audit := next((each for each in audits if each.fault == failure.fault), None):
+            yield from _cause_lines(failure, audit)
+
+
+def _cause_lines(failure: Failure, audit: FaultResult) -> Iterator[str]:
+    errors: list[tuple[str, str]] = []
+    if failure.code == "not-read-back":
+        yield from _first_lines(line.strip() for line in span_lines(audit))
+        if audit.missing:
+            counts = [f"{each.missing:,} on {each.node}" for each in audit.nodes if each.missing]
+            yield f"  Not found: {_shortened(', '.join(counts), ERROR_WIDTH)}"
+        yield from _first_lines(
+            f"At {each.second:.1f} s: {each.text}" for each in audit.ended_processes
+        )
+        errors = [(each.node, each.read_error) for each in audit.nodes if each.read_error]
+    elif failure.code == "invariant-violated":
+        errors = [(each.node, each.error) for each in audit.violations]
+    elif failure.code in ("lasting-outage", "max-outage"):
+        nodes = sorted(audit.nodes, key=lambda each: each.node not in audit.serving.outage)
+        errors = [(each.node, each.write_error) for each in nodes if each.write_error]
+    for node, error in errors[:1]:
+        yield f"  Last error on {node}: {_shortened(error, ERROR_WIDTH)}"
+
+
+def _exception_lines(evidence: FailureEvidence) -> list[str]:
+    """Return the beginning of the first logged error, which is the likely cause."""
+    if not evidence.exceptions:
+        return []
+    first = evidence.exceptions[0]
+    errors = counted(len(evidence.exceptions) + evidence.omitted_exceptions, "distinct error")
+    lines = first.text.splitlines()[:EXCEPTION_LINES]
+    return [
+        f"The logs have {errors}. The first is on {first.nodes[0]}:",
+        *(f"  {_shortened(line, ERROR_WIDTH)}" for line in lines),
+    ]
+
+
+def _first_lines(lines: Iterable[str]) -> list[str]:
+    shown = [f"  {line}" for line in lines]
+    if len(shown) <= LINES_SHOWN:
+        return shown
+    omitted = len(shown) - LINES_SHOWN + 1
+    return [*shown[: LINES_SHOWN - 1], f"  The report has {omitted:,} more such lines."]
+
+
+def _shortened(text: str, width: int) -> str:
+    return text if len(text) <= width else f"{text[: width - 1]}…"
