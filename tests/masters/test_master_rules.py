@@ -218,8 +218,10 @@ def test_uncommitted_writes_are_bounded_even_after_their_clients_have_timed_out(
     node = master(data={"operations_max": 1})
     write(node)
     node.time_out_operations()
-    node.ask(PUT)
+    stored = node.stored()
+    node.ask(replace(PUT, value=b"rejected"))
     assert node.replies[-1].error == "overload"
+    assert (node.stored(), node.recipients(Accept)) == (stored, [])
 
 
 @pytest.mark.parametrize(

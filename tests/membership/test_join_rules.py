@@ -50,6 +50,13 @@ def test_request_is_answered_with_the_list_from_before_the_merge():
     assert [fact.via for fact in node.facts(MemberChanged)[-2:]] == ["pushpull", "gossip"]
 
 
+def test_commit_count_in_an_ack_is_reported_to_the_next_boot_of_its_sender():
+    node = ScriptedNode()
+    node.receive(B, Ack(1, B, commits=9))
+    node.receive(B, PushPull((claim(B, epoch=EPOCH + 1),), False, commits=3))
+    assert node.expect(PushPull, B).earlier_commits == 9
+
+
 def test_response_reports_the_commits_that_the_requester_had_before():
     node = ScriptedNode()
     node.receive(B, PushPull((claim(B),), True, commits=9))

@@ -54,6 +54,18 @@ def test_drain_waits_until_every_live_owner_has_the_partition_in_the_same_ring(u
     assert not node.members.leaving
 
 
+def test_late_response_to_an_earlier_poll_does_not_count():
+    node = draining()
+    earlier_poll = node.sends(DrainAsk)
+    node.fire("drain")
+    for send in earlier_poll:
+        digest = node.core.placement.ring.digest
+        node.receive(send.to, DrainAnswer(send.packet.body.number, digest, (), ()))
+    node.fire("drain")
+    assert node.facts(DrainEnded) == []
+    assert answer_poll(node) == ["drained"]
+
+
 def test_owners_are_polled_only_after_the_ring_excludes_this_node():
     node = ScriptedNode()
     node.ask(DrainCommand(True))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, SECOND
 from cluster.effects import DropRecord, Persist
 from cluster.facts import CopiesDropped, TreeCompared, TreeRebuilt
-from cluster.inputs import DrainCommand
+from cluster.inputs import CorruptionFound, DrainCommand
 from cluster.messages import (
     GetRequest,
     LeafKeys,
@@ -90,6 +90,15 @@ def test_lower_name_starts_the_next_round_first(name, peer, periods):
     node = owner(name=name)
     confirm(node, peer)
     assert next_round_us(node) == periods * PERIOD_US
+
+
+def test_invalid_tree_is_rebuilt_without_waiting_for_the_periodic_rebuild():
+    node = owner(KEY)
+    node.handle(CorruptionFound("record", 0, 1, ()))
+    assert not node.core.trees.is_built(0)
+    assert node.timers["trees",] == node.now + DEMO.repair.build_pause_us
+    node.fire("trees")
+    assert node.core.trees.is_built(0)
 
 
 def test_equal_trees_are_reported_only_when_they_become_equal():

@@ -99,6 +99,23 @@ def test_restart_keeps_the_finished_sources_and_the_position():
     assert (node.core.transfers.is_complete(), node.disk.meta("filling/0")) == (True, b"")
 
 
+def test_incomplete_source_is_read_from_its_first_key_after_a_restart():
+    node = new_owner()
+    send_page(node, B, KEY, last=False, complete=False)
+    send_page(node, B, KEY2, complete=False)
+    node.restart()
+    assert send_page(node, B, KEY, KEY2).after == b""
+    assert status(node).merged == (B,)
+
+
+def test_transfer_from_enough_complete_replicas_proves_a_doubtful_partition():
+    node = new_owner()
+    node.core.transfers.unproven.add(0)
+    send_page(node, B, KEY)
+    send_page(node, C, KEY)
+    assert node.core.transfers.is_complete()
+
+
 def test_without_complete_replicas_every_owner_and_live_member_is_read():
     node = new_owner()
     node.mark(E, ALIVE, draining=True)
@@ -136,6 +153,17 @@ def test_silent_source_is_replaced_after_its_timeout_and_its_late_page_is_ignore
     node.receive(B, FetchPage(number, 0, (), True, True))
     node.receive(B, FetchPage(node.expect(Fetch, C).number, 0, (), True, True))
     assert status(node).merged == ()
+
+
+def test_lost_connection_frees_the_slot_of_its_transfer_at_once():
+    limits = {"transfer_bytes_per_s": 0, "transfers_parallel": 1}
+    node = ScriptedNode(D, ring={"partitions": 16}, data=limits)
+    node.mark(A, REMOVED)
+    node.update_ring()
+    stalled = node.sends(Fetch)[-1]
+    node.disconnect(stalled.to)
+    (fetch,) = node.messages(Fetch)
+    assert fetch.partition != stalled.packet.body.partition
 
 
 def test_only_the_connection_to_the_source_stalls_a_transfer():

@@ -161,6 +161,15 @@ def test_other_node_forwards_to_a_live_replica_and_returns_its_response(response
     assert (node.facts(OperationFinished)[0].outcome == "ok") == (response is STORED)
 
 
+def test_entry_point_reports_the_copies_that_the_coordinator_counted():
+    node = ScriptedNode(E)
+    node.ask(PUT)
+    sloppy = replace(STORED, replicas=(A, D), primaries=1)
+    node.receive(A, Forwarded(node.expect(Forward, A).number, sloppy))
+    (result,) = node.facts(OperationFinished)
+    assert (result.replicas, result.primaries) == ((A, D), 1)
+
+
 def test_forwarded_write_is_never_forwarded_again():
     node = ScriptedNode(E)
     node.receive(D, Forward(7, PUT))

@@ -114,6 +114,20 @@ async def test_refusal_inside_the_pod_blames_the_node_and_is_remembered(kubectl)
         assert list(tunnel.doubts) == [DB]
 
 
+async def test_refusal_casts_no_doubt_on_a_port_that_another_pod_has_opened(kubectl):
+    kubectl.phases["db-1"] = "Running"
+    async with established() as tunnel:
+        await tunnel._connect(HostPort("db-1", DB.port))
+        kubectl.refusing = True
+        with pytest.raises(ConnectionRefusedError):
+            await tunnel._connect(DB)
+        assert list(tunnel.doubts) == []
+
+
+def test_no_alarm_is_raised_if_every_pod_is_a_member():
+    assert non_member_pod_findings([]) == ()
+
+
 @pytest.mark.parametrize("failure", ["refusing", "denied"])
 @pytest.mark.parametrize("pods", [1, 4])
 async def test_failed_forwards_share_one_limit_and_all_recover(kubectl, monkeypatch, pods, failure):
