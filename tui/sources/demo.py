@@ -41,7 +41,7 @@ class DemoSource:
 
     def __init__(self, demo: Demo, live: LiveSource) -> None:
         self._demo, self._live = demo, live
-        self._writer = DemoKeyWriter()
+        self.writer = DemoKeyWriter()
         self._writes = TaskSet()
         self._planning = asyncio.Lock()
         self._clients: dict[Address, HttpApiClient] = {}
@@ -54,7 +54,9 @@ class DemoSource:
         try:
             await self._demo.start()
             tasks.append(asyncio.create_task(self._write_repeatedly(), name="demo key"))
-            await asyncio.gather(*tasks)
+            finished, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
+            for task in finished:
+                task.result()
         finally:
             await cancel_and_wait(*tasks, *self._writes)
             await asyncio.gather(*(client.close() for client in self._clients.values()))
@@ -67,8 +69,8 @@ class DemoSource:
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
         """Send one of the user's reads or writes."""
         if operation.kind == "put":
-            self._writer.release(operation.key)
-            if operation.key == self._writer.key and self._writes:
+            self.writer.release(operation.key)
+            if operation.key == self.writer.key and self._writes:
                 await asyncio.wait(self._writes)  # A concurrent write would leave a sibling.
         return await HttpKeyStore().perform(operation, view)
 
@@ -86,7 +88,7 @@ class DemoSource:
         await self._demo.stop()
 
     async def _write_repeatedly(self) -> None:
-        writer = self._writer
+        writer = self.writer
         if not self._has_chosen_key:
             self._live.copies.follow(writer.key)
         await self._demo.lab.wait_until_serving()
@@ -100,7 +102,7 @@ class DemoSource:
 
     async def _switch_key_if_missed(self, fault: FaultAction) -> None:
         """Switch to another key if the fault would miss all replicas of the current key."""
-        writer = self._writer
+        writer = self.writer
         old_key = writer.key
         copies = await self._read_copies(old_key)
         if not writer.should_switch(fault, copies, len(self._demo.node_names())):

@@ -183,7 +183,8 @@ def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
 
 
 def _unquoted_text(sibling: SiblingJson) -> str:
-    return value_text(sibling, quote="") or '""'
+    text = value_text(sibling, quote="") or '""'
+    return text if text.isprintable() else f"{sibling.size} bytes"
 
 
 def _with_label(copy: NodeCopy) -> NodeCopy:

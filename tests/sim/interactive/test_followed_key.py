@@ -1,0 +1,276 @@
+"""Tests of the demo key's story in the simulator, as the dashboard classifies it."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND, ArchitectureName
+from cluster.demo_key.writer import KEY, PERIOD_US
+from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Rewind, Setup, SimCommand
+from cluster.sim.interactive.links import DEFAULT_SETUP, ReplayLink, format_link, parse_link
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
+from cluster.values.fault_actions import FaultAction, parse_fault
+from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand
+from tui.fold.fold import fold
+from tui.offers.faults import split_offers
+from tui.scene import Scene
+from tui.screens.panels.followed import retained_traces
+from tui.status.details.key_copies import KeyCopies, NodeCopy, key_copies
+from tui.view.model import ClusterView
+
+QUIET = Setup(seed=7, nodes=5, rooms=0, answers_per_s=0, background_writes=True)
+N1, N2, N3, N4, N5 = (NodeId(f"n{number}") for number in range(1, 6))
+REPLICAS = (N1, N4, N5)
+"""The replicas of the demo key in a cluster of five nodes."""
+READABLE_US = 3 * SECOND
+
+
+class Viewer:
+    """Runs a simulation until its first write has finished, and folds its facts."""
+
+    def __init__(self, setup: Setup = QUIET) -> None:
+        self.session, self.view, self.now = WatchSession(setup), ClusterView(), START
+        self.wait(5 * SECOND)
+
+    def send(self, command: SimCommand) -> bool:
+        """Send a command, and return whether it has finished."""
+        response = self.session.handle_command(command)
+        assert not response.refused
+        self.view = fold(ClusterView() if response.restarted else self.view, response.facts)
+        self.now = response.now
+        return not response.behind
+
+    def fault(self, text: str) -> None:
+        self.send(parse_fault(text))
+
+    def put(self, key: str, value: str, node: NodeId = N1) -> None:
+        self.send(ManualRequest(1, "put", node, key.encode(), value.encode()))
+
+    def wait(self, duration_us: int) -> None:
+        command = AdvanceTime(self.now + duration_us, 10 * SECOND)
+        while not self.send(command):
+            pass
+
+    def watch(self, duration_us: int) -> list[KeyCopies]:
+        """Return the copies at every tenth of a second."""
+        frames = []
+        for _ in range(duration_us // (100 * MS)):
+            self.wait(100 * MS)
+            frames.append(self.copies)
+        return frames
+
+    @property
+    def copies(self) -> KeyCopies:
+        return key_copies(self.view, self.view.followed.key, self.now)
+
+    def __getitem__(self, name: NodeId) -> NodeCopy:
+        return self.copies.nodes[name]
+
+    def nodes_in(self, state: str) -> tuple[NodeId, ...]:
+        return tuple(name for name, copy in self.copies.nodes.items() if copy.state == state)
+
+
+def test_healthy_replicas_get_a_new_value_in_each_period() -> None:
+    viewer = Viewer()
+    first = viewer[N1].values
+    assert (viewer.nodes_in("current"), viewer.nodes_in("none")) == (REPLICAS, (N2, N3))
+    viewer.wait(PERIOD_US)
+    assert viewer.nodes_in("current") == REPLICAS
+    assert viewer[N1].values != first
+
+
+def test_value_goes_stale_waits_as_a_hint_and_arrives() -> None:
+    viewer = Viewer()
+    old = viewer[N4].values
+    viewer.fault("kill n4")
+    viewer.wait(2 * SECOND)
+    assert (viewer[N4].state, viewer[N4].last_known) == ("current", True)
+    viewer.wait(1_500 * MS)
+    for frame in viewer.watch(READABLE_US):
+        assert (frame.nodes[N4].state, frame.nodes[N4].values) == ("outdated", old)
+        assert [copy.hints_for for copy in frame.nodes.values() if copy.hints_for] == [(N4,)]
+    new = viewer[N1].values
+    viewer.fault("start n4")
+    viewer.wait(SECOND)
+    for frame in viewer.watch(READABLE_US):
+        assert (frame.nodes[N4].values, frame.nodes[N4].caught_up) == (new, True)
+
+
+def test_both_sides_are_written_and_siblings_stay_until_the_next_write() -> None:
+    viewer = Viewer()
+    viewer.fault("split n1,n2")
+    viewer.wait(7 * SECOND)
+    assert viewer[N1].state == viewer[N4].state == "conflicting"
+    assert viewer[N1].branch != viewer[N4].branch == viewer[N5].branch
+    both = {*viewer[N1].values, *viewer[N4].values}
+    viewer.fault("heal")
+    viewer.wait(2 * SECOND)
+    for frame in viewer.watch(READABLE_US):
+        assert all(set(frame.nodes[name].values) == both for name in REPLICAS)
+    viewer.wait(PERIOD_US)
+    assert viewer.nodes_in("current") == REPLICAS
+
+
+def test_equal_text_in_an_older_version_is_outdated() -> None:
+    viewer = Viewer()
+    (value,) = viewer[N4].values
+    viewer.fault("kill n4")
+    viewer.put(KEY, value)
+    viewer.wait(SECOND)
+    assert viewer[N1].values == viewer[N4].values
+    assert viewer[N4].state == "outdated"
+
+
+def test_wiped_replica_is_empty_until_it_receives_the_key() -> None:
+    viewer = Viewer()
+    viewer.fault("wipe n4")
+    assert (viewer[N4].state, viewer[N4].values) == ("wiped", ())
+    viewer.fault("start n4")
+    viewer.wait(4 * SECOND)
+    assert viewer[N4].state == "current"
+
+
+def test_key_switches_once_if_a_fault_misses_its_replicas() -> None:
+    viewer = Viewer()
+    viewer.fault("kill n3")
+    followed = viewer.view.followed
+    assert followed.replaces == KEY != followed.key
+    assert viewer[N3].is_replica
+    assert viewer[N3].values
+    assert viewer[N3].last_known
+    viewer.fault("start n3")
+    viewer.wait(5 * SECOND)
+    viewer.fault(f"kill {viewer.nodes_in('none')[0]}")
+    assert viewer.view.followed.key == followed.key
+
+
+def test_key_does_not_switch_during_a_failure_or_away_from_the_users_choice() -> None:
+    during, chosen = Viewer(), Viewer()
+    during.fault("kill n4")
+    chosen.send(ObserveKey(KEY))
+    for viewer in (during, chosen):
+        viewer.fault("kill n3")
+        assert viewer.view.followed.key == KEY
+
+
+@pytest.mark.parametrize("nodes", [3, 4, 5, 9])
+def test_offered_split_separates_the_replicas(nodes: int) -> None:
+    viewer = Viewer(replace(QUIET, nodes=nodes))
+    (offer,) = split_offers(Scene(viewer.view, viewer.now, can_inject_faults=True))
+    assert isinstance(offer.command, FaultAction)
+    side = set(offer.command.nodes)
+    replicas = set(viewer.nodes_in("current"))
+    assert side & replicas
+    assert replicas - side
+
+
+def test_background_writes_stop_when_the_user_writes_the_same_key() -> None:
+    viewer = Viewer()
+    viewer.put(KEY, "mine")
+    viewer.wait(3 * PERIOD_US)
+    assert {viewer[name].values for name in REPLICAS} == {("mine",)}
+
+
+def test_switch_skips_the_keys_that_the_user_has_written() -> None:
+    first = Viewer()
+    first.fault("kill n3")
+    spare = first.view.followed.key
+    viewer = Viewer()
+    viewer.put(spare, "mine")
+    viewer.fault("kill n3")
+    assert viewer.view.followed.key not in (KEY, spare)
+
+
+def test_no_background_write_is_sent_in_step_mode() -> None:
+    viewer = Viewer()
+    before = viewer[N1].context
+    viewer.send(StepCommand("step"))
+    viewer.session.simulation.world.run(viewer.now + 2 * PERIOD_US)  # As a long timer would.
+    viewer.send(AdvanceTime(0, 0))
+    assert viewer[N1].context == before
+
+
+def test_copies_are_reported_again_after_an_undo() -> None:
+    viewer = Viewer()
+    viewer.send(StepCommand("step"))
+    viewer.fault("wipe n4")
+    viewer.send(StepCommand("back"))
+    viewer.send(AdvanceTime(0, 0))
+    assert viewer[N4].state == "current"
+
+
+def test_observing_a_key_does_not_change_the_simulation() -> None:
+    plain, observed = Viewer(), Viewer()
+    observed.send(ObserveKey("cat"))
+    for viewer in (plain, observed):
+        viewer.fault("kill n4")
+        viewer.put("cat", "meow")
+        viewer.wait(4 * SECOND)
+    worlds = (viewer.session.simulation.world for viewer in (plain, observed))
+    assert len({world.state_digest() for world in worlds}) == 1
+
+
+def test_rewind_shows_the_copies_of_that_time() -> None:
+    viewer = Viewer()
+    viewer.fault("kill n3")
+    viewer.send(ObserveKey("cat"))
+    viewer.put("cat", "old")
+    viewer.wait(4 * SECOND)
+    then, copies = viewer.now, viewer.copies
+    viewer.wait(SECOND)
+    viewer.put("cat", "new")
+    viewer.wait(SECOND)
+    assert viewer.copies != copies
+    viewer.send(Rewind(then))
+    viewer.wait(then - viewer.now)
+    assert viewer.copies == copies
+
+
+def test_messages_panel_plays_the_latest_background_write() -> None:
+    viewer = Viewer(replace(QUIET, answers_per_s=40))
+    viewer.wait(PERIOD_US)
+    story = retained_traces(Scene(viewer.view, viewer.now)).playing
+    assert story is not None
+    assert story.key == KEY
+    assert viewer.now - story.began < PERIOD_US
+
+
+@pytest.mark.parametrize("architecture", ["failover", "majority"])
+def test_write_of_a_new_master_makes_the_old_masters_copy_outdated(
+    architecture: ArchitectureName,
+) -> None:
+    viewer = Viewer(replace(QUIET, architecture=architecture))
+    viewer.fault("kill n1")
+    viewer.wait(10 * SECOND)
+    assert viewer.nodes_in("outdated") == (N1,)
+    assert viewer.nodes_in("current") == (N2, N3, N4, N5)
+
+
+def test_write_that_a_failover_discards_is_not_shown_as_catching_up() -> None:
+    viewer = Viewer(replace(QUIET, architecture="failover"))
+    viewer.fault("split n1,n2")
+    viewer.wait(11 * SECOND)
+    assert viewer[N1].state == viewer[N3].state == "conflicting"
+    discarded = viewer[N3].values
+    viewer.fault("heal")
+    viewer.wait(2 * SECOND)
+    assert (viewer[N3].dropped, viewer[N3].caught_up) == (discarded, False)
+
+
+@pytest.mark.parametrize("architecture", ["single", "primary"])
+def test_only_copy_is_missing_after_a_wipe(architecture: ArchitectureName) -> None:
+    viewer = Viewer(replace(QUIET, architecture=architecture))
+    (holder,) = viewer.nodes_in("current")
+    viewer.fault(f"wipe {holder}")
+    assert not any(copy.values for copy in viewer.copies.nodes.values())
+    assert viewer.copies.caption.tone == "bad"
+
+
+def test_link_has_background_writes_only_if_it_says_so() -> None:
+    assert not parse_link("#seed=7&do=8+kill+n3").setup.background_writes
+    link = ReplayLink(replace(DEFAULT_SETUP, background_writes=True))
+    assert parse_link(f"#{format_link(link)}") == link

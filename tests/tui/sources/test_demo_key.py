@@ -1,0 +1,110 @@
+"""Tests of the followed key on real nodes: polling, and the demo's background writes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+import pytest
+
+from cluster.api.http_client import HttpApiClient, key_url_path
+from cluster.demo_key.writer import KEY
+from cluster.effects import Response
+from cluster.facts import CopyObserved, Fact, KeyFollowed
+from cluster.inputs import Request
+from cluster.lab.demo import Demo
+from cluster.lab.options import DemoOptions
+from cluster.messages import GetRequest, ReadResponse
+from cluster.runtime import clock
+from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.fault_actions import FaultAction
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, ReplicaJson
+from tests.api.fake_node import FakeNode, window
+from tui.dashboard.key_inspector import could_read_repair
+from tui.fold.fold import fold
+from tui.sources.copy_poller import CopyPoller
+from tui.sources.demo import DemoSource
+from tui.sources.live import LiveSource
+from tui.status.details.key_copies import NodeCopy, key_copies
+from tui.view.key_inspection import KeyCopy
+from tui.view.model import ClusterView, NodeView
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+DEADLINE_S = 60
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(DEADLINE_S):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+
+
+async def test_poller_sends_only_local_reads_of_the_followed_key_and_reports_changes() -> None:
+    requests: list[Request] = []
+    facts: list[KeyFollowed | CopyObserved] = []
+
+    def answer(request: Request) -> Response:
+        requests.append(request)
+        return ReadResponse(EMPTY, (N1,), 0, hints_for=(N2,))
+
+    node = FakeNode()
+    node.answer = answer
+    async with window(node) as address:
+        poller = CopyPoller(lambda: {N1: address}, facts.append)
+        poller.interval_s = 0.01
+        poller.follow("a/b 猫")
+        await until(lambda: len(requests) > 4)
+        await poller.stop()
+    assert all(request == GetRequest("a/b 猫".encode(), here=True) for request in requests)
+    held = ReplicaJson(N1, False, {}, (), (N2,))
+    assert facts == [KeyFollowed("a/b 猫"), CopyObserved("a/b 猫", N1, held)]
+
+
+def test_keys_tab_makes_no_quorum_read_that_could_repair_a_replica() -> None:
+    new, old = ({"n1.1.1": counter} for counter in (2, 1))
+    first = KeyCopy(N1, 1, ReplicaJson(N1, True, new, ()))
+    running, killed = [NodeView(N1), NodeView(N2)], [NodeView(N1), NodeView(N2, process="gone")]
+    assert not could_read_repair(running, [first, KeyCopy(N2, 1, ReplicaJson(N2, True, new, ()))])
+    assert could_read_repair(running, [first, KeyCopy(N2, 1, ReplicaJson(N2, True, old, ()))])
+    assert could_read_repair(running, [first, KeyCopy(N2, 0)])
+    assert not could_read_repair(killed, [first, KeyCopy(N2, 0)])
+
+
+@pytest.mark.slow
+@pytest.mark.real
+async def test_demo_key_survives_a_kill_and_is_left_alone_once_another_client_writes_it() -> None:
+    facts: list[Fact] = []
+    view, live = ClusterView(), LiveSource()
+
+    def on_fact(fact: Fact) -> None:
+        facts.append(fact)
+        live.learn_address_from(fact)
+
+    def copies() -> list[NodeCopy]:
+        nonlocal view
+        view = fold(view, facts)
+        facts.clear()
+        return list(key_copies(view, KEY, clock.now()).nodes.values())
+
+    def nodes_in(state: str) -> list[NodeId]:
+        return [copy.node for copy in copies() if copy.state == state and copy.is_replica]
+
+    demo = Demo(DemoOptions(nodes=4, rooms=0, answers_per_s=1), on_fact)
+    source = DemoSource(demo, live)
+    running = asyncio.create_task(source.run(facts.append))
+    try:
+        await until(lambda: len(nodes_in("current")) == 3)
+        victim = nodes_in("current")[0]
+        await source.apply_fault(FaultAction("kill", (victim,)))
+        await until(lambda: any(c.node == victim and c.state == "outdated" for c in copies()))
+        await source.apply_fault(FaultAction("start", (victim,)))
+        await until(lambda: victim in nodes_in("current"))
+
+        async with HttpApiClient(demo.http_addresses_by_node()[victim]) as client:
+            await client.send("PUT", key_url_path(KEY), body=b"mine")
+        await until(lambda: source.writer.is_stopped)
+        await until(lambda: any("mine" in copy.values for copy in copies()))
+    finally:
+        await cancel_and_wait(running)
+        await source.stop()
